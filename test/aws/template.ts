@@ -33,7 +33,11 @@ interface Template {
 /** The parser warns of CloudFormation's tags, such as `!Ref`, and keeps their values. */
 export const { Resources: RESOURCES } = parse(readFileSync(TEMPLATE, 'utf8'), { logLevel: 'error' }) as Template
 
-/** @param valueFor what CloudFormation would put in for a variable @throws for one without a value */
+/**
+ * Returns the user data script of the members' launch template.
+ * @param valueFor returns the value that CloudFormation would substitute for a variable
+ * @throws if a variable has no value
+ */
 export function userData(valueFor: (name: string) => string | undefined): string {
   const [, launch] = Object.entries(RESOURCES['Fn::ForEach::Members'][2]).find(([id]) => id.startsWith('Launch')) ?? []
   if (!launch) throw new Error(`${TEMPLATE} has no launch template`)

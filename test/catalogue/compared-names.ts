@@ -1,6 +1,7 @@
 /*
- * Finds the names of PostgreSQL that the product compares as text. They are read from its source, so no second list can fall behind.
- * A kind says what the compared value is called in SQL and in TypeScript; `comparisons` knows the forms that a comparison takes.
+ * Finds the PostgreSQL names, such as wait events and settings, that Matriarch compares as text. They are read from Matriarch's source code, so there
+ * is no separate list that could get out of date. Each entry of `KINDS` gives the SQL columns and TypeScript variables that hold one kind of name,
+ * and `comparisons` finds the names with which those are compared.
  */
 import { readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -13,13 +14,13 @@ export interface Name {
 }
 
 interface Kind {
-  /** What is compared with a name. */
+  /** Matches the SQL columns and TypeScript variables that are compared with names of this kind. */
   readonly subject?: RegExp
-  /** Its first group is a name. */
+  /** Matches code that looks a name up, such as `current_setting('name')`. Its first group captures the name. */
   readonly lookup?: RegExp
-  /** Where the subject has this meaning: the path or the text of the file matches. Default: everywhere. */
+  /** Only files whose path or text matches this are searched. By default all files are. */
   readonly files?: RegExp
-  /** Words of the product itself, or of an extension, that stand in the same places. */
+  /** Matches the names to ignore, because they are Matriarch's own or an extension's, and not PostgreSQL's. */
   readonly foreign?: RegExp
 }
 
@@ -74,7 +75,7 @@ const KINDS = {
 
 export type KindName = keyof typeof KINDS
 
-/** By kind, each name once. */
+/** Returns the compared names in the sources below `root`, grouped by kind and without duplicates. */
 export function comparedNames(root: string): ReadonlyMap<KindName, readonly Name[]> {
   const sources = readdirSync(root, { recursive: true, encoding: 'utf8' })
     .filter((path) => /\.tsx?$/.test(path) && !/\.test\.|(^|\/)testing\//.test(path))
@@ -125,7 +126,7 @@ function comparisons(text: string, { source }: RegExp): readonly Name[] {
   ]
 }
 
-/** The code of a list, a text or a regular expression that the file declares. */
+/** Returns the source code of the list, string or regular expression that the file declares as the constant `name`. */
 function constant(text: string, name: string): string {
   const declared = new RegExp(
     String.raw`const ${name}\b[^=]*=\s+(?:new Set\()?(\[[^\]]*\]|/.*/i?|'[^']*'|[A-Z_]+(?=\.map))`,
@@ -134,7 +135,7 @@ function constant(text: string, name: string): string {
   return /^[A-Z_]+$/.test(code) ? constant(text, code) : code
 }
 
-/** `^Buffer(Pin|Cleanup)$` compares with two names, and each of them has to exist. */
+/** Expands a regular expression into the names that it matches. For example, `^Buffer(Pin|Cleanup)$` gives `BufferPin` and `BufferCleanup`. */
 function alternatives(pattern: string, ignoresCase = false): readonly Name[] {
   const plain = pattern.replace(/\(\?![^()]*\)/g, '').replace(/ \?\(/g, '(')
   const [group, choices = '', optional] = /\((?:\?:)?([^()]*)\)(\?)?/.exec(plain) ?? []

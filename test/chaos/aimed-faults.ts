@@ -17,10 +17,13 @@ import {
 import { delaySyncs, stopBeforeSync } from './syncs.ts'
 import { CHANGE_COLD_TABLES, DIRTY_MANY_FILES } from './tables.ts'
 
-/** The longest wait for a failover or the start of a tool. If another fault prevents it, this one goes on without its aim. */
+/** The longest wait for a failover, or for pg_rewind or pg_basebackup to start. If another fault prevents that, the power is cut anyway. */
 const AIM_LIMIT_MS = 60_000
 const SQL_LIMIT_MS = 5000
-/** Substrings of the paths to aim at. The tools sync the tablespace last, when the data directory already looks complete. */
+/**
+ * The power is cut just before the sync of a file whose path contains one of these texts. The tablespace is picked most often, because pg_rewind and
+ * pg_basebackup sync it last, when the data directory already looks complete.
+ */
 const SYNCED_FILES = ['/base/', '/global/pg_control', '/pg_wal', '/tablespace/', '/tablespace/', '/tablespace/']
 
 /** The primary loses power with changes that no standby has, and again while it is rewound. */
@@ -48,8 +51,8 @@ export function losePowerInCopy(stage: Stage, member: Member, isPrimary: boolean
 }
 
 /**
- * The primary loses power while the standbys' checkpointers are syncing, and so handle no reload. Then the WAL of its
- * successor reaches no standby, and the successor loses power too: it must have acknowledged nothing meanwhile.
+ * The primary loses power while the standbys' checkpointers are syncing, and so cannot process a configuration reload. Then the WAL of its successor
+ * reaches no standby, and the successor loses power too: it must have acknowledged nothing meanwhile.
  */
 export async function failOverInRestartpoint(stage: Stage, primary: Member): Promise<End> {
   const standbys = stage.world.cluster.members.filter((member) => member !== primary)
@@ -57,7 +60,7 @@ export async function failOverInRestartpoint(stage: Stage, primary: Member): Pro
   await attempt(stage, primary, 'CHECKPOINT')
   await sleep(1000)
   const ends = standbys.map((standby) => delaySyncs(standby, stage.rng.between(50, 100)))
-  // The restartpoint outlasts the request.
+  // CHECKPOINT starts a restartpoint on each standby. The query times out after 2 s, and the slowed restartpoint goes on.
   await Promise.allSettled(standbys.map(({ server }) => query(server, 'CHECKPOINT', [], 2000)))
   const first = await powerOff(stage.world, [primary])
   const successor = await successorOf(stage, primary)
@@ -87,7 +90,10 @@ async function cutOffThenPowerOff(stage: Stage, member: Member): Promise<readonl
   return hosts
 }
 
-/** Cuts the power soon after the tool's start, before one of its syncs, or when the server starts on its result. */
+/**
+ * Makes `tool` run by calling `provoke`, and cuts the power at a random one of these moments: soon after the tool's start, before one of its syncs,
+ * or when the server starts on the data that the tool has written.
+ */
 async function losePowerIn(stage: Stage, member: Member, tool: string, provoke: () => Promise<void>): Promise<End> {
   const { world, rng, say } = stage
   const aim = rng.pick(['start', 'end', ...SYNCED_FILES])

@@ -29,7 +29,7 @@ export interface BlowResult {
   readonly dualMs: number
 }
 
-/** On a saturated machine with a lease of 5 s a cluster changes its primary a few times before it comes to rest. */
+/** The time limit of a wait. It is long, because on a saturated machine a cluster with a lease of 5 s fails over a few times before it is stable. */
 const LIMIT_MS = 600_000
 
 /**

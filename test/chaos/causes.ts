@@ -36,7 +36,10 @@ export interface Naming {
   readonly afterMs: number | null
 }
 
-/** Measures how soon each fault was named. A fault counts only if it lasted long enough and overlapped with no other. */
+/**
+ * Measures how soon the members' dashboards reported the cause of each fault. A fault counts only if it lasted at least `NAMED_WITHIN_MS` and
+ * overlapped with no other.
+ */
 export function namings(faults: readonly FaultRecord[], claims: readonly Claim[]): readonly Naming[] {
   const tellers = [...new Set(claims.map(({ teller }) => teller))]
   return faults.flatMap(({ number, kind, on, from, to, stores }) => {
@@ -58,7 +61,7 @@ export function namings(faults: readonly FaultRecord[], claims: readonly Claim[]
   })
 }
 
-/** Prints the total, then a line for each kind of fault with the seconds that each took to be named. */
+/** Prints how many faults the dashboards reported in time, then a line for each kind of fault with the seconds until each was reported. */
 export function namingReport(all: readonly Naming[]): string {
   const count = (some: readonly Naming[]): string =>
     `${some.filter(({ afterMs }) => afterMs !== null && afterMs <= NAMED_WITHIN_MS).length} of ${some.length}`

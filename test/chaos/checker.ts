@@ -121,7 +121,10 @@ export function check(
   }
 }
 
-/** A commit that was complete when its host was paused is acknowledged after the pause. That is no second writer. */
+/**
+ * Dates the acknowledgement of a write back to the start of a host pause that it spans, unless the write was lost. A commit that completed just
+ * before its host was paused is acknowledged only afterwards, and must not be mistaken for a write of a second primary.
+ */
 function beforePause(
   write: Acknowledged,
   faults: readonly FaultRecord[],
@@ -159,9 +162,9 @@ function lostWrites(history: History, final: FinalState): ReadonlySet<Acknowledg
 }
 
 /**
- * With synchronous replication no acknowledged write may be missing. Without it a failover may lose the last writes of the
- * old primary, but none in the middle. The limit is `maximum_lag_on_failover` before the position that the primary last
- * published, which may be one lease and one cycle old.
+ * Reports the lost writes that the replication mode does not allow. With synchronous replication no acknowledged write may be missing. Without it a
+ * failover may lose the last writes of the old primary, but none that precedes a surviving write. The loss may reach back `maximum_lag_on_failover`
+ * bytes from the LSN that the primary last published in the DCS, which may be `ttl` plus `loop_wait` old.
  */
 function unexcused(lost: ReadonlySet<Acknowledged>, reigns: readonly Reign[], expected: Expectation): Violation[] {
   if (expected.mode !== 'async')

@@ -18,7 +18,7 @@ export interface Claim {
 
 const ASK_EVERY_MS = 500
 const ANSWER_LIMIT_MS = 5_000
-/** "Writable" is wrong when no write has succeeded for so long. */
+/** A member's claim that clients can write is wrong if no write has succeeded for this long. */
 const UNPROVEN_MS = 3_000
 /** An agent may reuse the answer that it gave to another client this long ago. */
 export const SHARED_MS = 1_000
@@ -87,7 +87,8 @@ function isRefuted({ askedAt, answeredAt, code }: Claim, writes: readonly Acknow
   if (code.startsWith('writable'))
     return askedAt >= UNPROVEN_MS && between(askedAt - UNPROVEN_MS, answeredAt).length === 0
   if (code !== 'no-primary') return false
-  // Writes must also continue after the answer, because a primary that ended a moment ago had just taken some.
+  // The claim that there is no primary is wrong only if writes also continue after the answer. Earlier writes may come from a primary that had just
+  // ended.
   const [from, to] = [askedAt - SHARED_MS, answeredAt + STEADY_MS]
   const during = between(from, to)
   const times = [from, ...during.map(({ at }) => at), to]

@@ -113,14 +113,17 @@ export class Clients implements History {
     this.#running.push(new WritingClient({ ...plan, target, connectMs, patienceMs: LATE_MS }))
   }
 
-  /** Stays with the member that takes its writes, and tries the next one after an error. */
+  /** Adds a client that stays with a member for as long as its writes succeed, and tries the next member after an error. */
   #follow(everyMs: number, work: ClientPlan['work']): void {
     let sessions = 0
     const next = (): Member => this.#members[sessions++ % this.#members.length] as Member
     this.#add(next, { everyMs, retryMs: this.#pace.retryMs, work })
   }
 
-  /** Without a synchronous standby, nothing can keep a thawed host from acknowledging the statement that it holds. */
+  /**
+   * Runs a write. In asynchronous mode the client gives up after `LATE_MS`, because without a synchronous standby nothing can keep a frozen host from
+   * acknowledging a pending statement once it thaws.
+   */
   #write(session: Session, sql: string, values: readonly unknown[] = []): Promise<readonly Row[]> {
     return session.query(sql, values, this.#mode === 'async' ? LATE_MS : WRITE_LIMIT_MS)
   }

@@ -1,8 +1,8 @@
-// Which losses no software could have prevented.
+// Decides which lost commits no software could have saved.
 //
-// A commit is on the disk of the primary that acknowledged it and on those of the standbys that it waited for. Its loss
-// is excused only if that many disks were destroyed before the cluster went on without it, and every member that was
-// seen to hold it is among them.
+// A commit is on the disk of the primary that acknowledged it and on those of the standbys that it waited for. Its loss is excused only if the
+// primary's disk, and as many other disks as the commit waited for standbys, were destroyed before the cluster went on without the commit. The
+// destroyed disks must include that of every member that was seen to have the commit.
 import type { Destruction, Moment, Read, Write } from './history.ts'
 
 export interface Evidence {
@@ -29,7 +29,7 @@ export function allCopiesDestroyed(write: Write, knownAt: Moment, evidence: Evid
   return evidence.reads.every((read) => !proves(read, write, knownAt, evidence) || erasedSince(read.node, read.sentAt))
 }
 
-/** A member that shows a later row of the same primary and timeline holds this write too. */
+/** Whether this read shows that its member had the write: it saw the row itself, or a later row from the same primary and timeline. */
 function proves(read: Read, write: Write, knownAt: Moment, { rows }: Evidence): boolean {
   return read.newest.some((id) => {
     const row = rows.get(id)

@@ -68,8 +68,8 @@ const MEMBER_PROCESS = new Set<FaultName>([
 ])
 const MEMBER_DISK = new Set<FaultName>(['full-disk', 'hang-disk', 'slow-disk', 'read-only-disk'])
 /**
- * On the primary these may stop writes for as long as they last: they cause no failover, or one that waits for
- * `primary_stall_timeout` and is capped. The gray-failure benchmark holds them to a time.
+ * On the primary these faults may stop writes for as long as they last. They cause either no failover, or one after `primary_stall_timeout`, which
+ * happens at most once in 10 minutes. The gray-failure benchmark checks the length of those outages instead.
  */
 const UNBOUNDED = new Set<FaultName>([
   'full-disk',
@@ -83,7 +83,9 @@ const UNBOUNDED = new Set<FaultName>([
 const HARMLESS = new Set<FaultName>(['clock-step', 'switchover', 'kill-postmaster', 'stuck-consumer'])
 const STORE_PROCESS = new Set<FaultName>(['kill-store', 'freeze-store', 'freeze-store-majority'])
 
-/** Two faults of the processes or of the disk of one host would undo each other. */
+/**
+ * Names the hosts and disks that this fault needs for itself. Two simultaneous faults of one host's processes, or of one disk, would undo each other.
+ */
 export function exclusiveHosts(kind: FaultName, target: Target): readonly string[] {
   if (POWER.has(kind)) return target.members.flatMap(({ name }) => [name, `disk of ${name}`])
   const disk = MEMBER_DISK.has(kind) ? [`disk of ${target.member.name}`] : []
@@ -91,7 +93,7 @@ export function exclusiveHosts(kind: FaultName, target: Target): readonly string
   return STORE_PROCESS.has(kind) ? target.stores.map(({ name }) => name) : disk
 }
 
-/** After these faults only the nemesis restarts the agent. */
+/** Whether the fault kills the agent on purpose. Such an agent is not restarted automatically while the fault lasts. */
 export function endsAgent(kind: FaultName): boolean {
   return kind === 'kill-agent' || kind === 'kill-host' || kind === 'read-only-disk' || POWER.has(kind)
 }

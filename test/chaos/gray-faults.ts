@@ -103,11 +103,11 @@ export async function fillConnections(address: ServerAddress): Promise<End> {
   })
 }
 
-/** Takes the superuser's reserved slots too, and those that the agent had. */
+/** Fills all connection slots, including the superuser's reserved ones and those of the agent's sessions, so that the agent cannot connect. */
 export async function lockAgentOut(member: Member): Promise<End> {
   const own = await Session.open(member.server, LIMIT_MS)
   const ends = [await fillConnections(member.server)]
-  // Otherwise the agent would win the race for its own connection slots.
+  // The agent is suspended, because it would otherwise reconnect before the slots of its terminated sessions are filled.
   member.signalAgent('SIGSTOP')
   try {
     await own.query(

@@ -1,7 +1,7 @@
 /** Times are milliseconds of one monotonic clock, that of the process in which all clients run. */
 export type Moment = number
 
-/** After this time a client goes on with another session. */
+/** An answer that takes longer than this counts as late, and the client goes on with another session. */
 export const LATE_MS = 3000
 
 /** A write that a client sent. */
@@ -111,7 +111,10 @@ export function isAcknowledged<W extends Write>(write: W): write is W & Acknowle
   return write.at !== null && write.position !== null && write.timeline !== null
 }
 
-/** Only such an acknowledgement shows that clients were served: a late one can come from a thawed host. */
+/**
+ * Whether the write was acknowledged within `LATE_MS`. Only then does it show that clients were served, because a late acknowledgement can come from
+ * a host that was frozen meanwhile.
+ */
 export function isTimely({ sentAt, at }: Write): boolean {
   return at !== null && at - sentAt <= LATE_MS
 }

@@ -34,7 +34,10 @@ const LIMIT_MS = 60_000
 const STAGGER_MS = 15_000
 /** A late host boots after this delay, when the leader lock has expired. */
 const LATE_MS = 45_000
-/** A server that is not up by then has nothing to replay, or waits for other members. */
+/**
+ * How long `slowReplay` waits for a standby to begin its replay. A server that has not begun by then has nothing to replay, or waits for other
+ * members.
+ */
 const START_MS = 20_000
 const SLOW_REPLAY_MS = 40_000
 
@@ -49,7 +52,7 @@ export async function losePower(stage: Stage, members: readonly Member[], laggin
   if (lagging) say(`${lagging.name} receives no more WAL`)
   await sleep(rng.between(200, 1000))
   const hosts = await powerOff(world, members)
-  // Otherwise the WAL receiver would flush what is still in its socket.
+  // The suspended WAL receiver gets SIGTERM before it continues. Otherwise it would flush the WAL that is still in its socket.
   signalAll(receiver, 'SIGTERM')
   signalAll(receiver, 'SIGCONT')
   if (hosts.length === 1 || stage.bootsAtOnce || rng.chance(0.5)) return () => bootInTurn(stage, rng.shuffle(hosts))
@@ -59,7 +62,10 @@ export async function losePower(stage: Stage, members: readonly Member[], laggin
   }
 }
 
-/** The hosts come back with empty disks and the same files; `kept` lose power with them and boot last. */
+/**
+ * The hosts of `members` lose power, and come back with empty disks and unchanged configuration. Those of `kept` lose power too, keep their data, and
+ * boot last.
+ */
 export async function rebuild(stage: Stage, members: readonly Member[], kept: readonly Member[]): Promise<End> {
   const hosts = await powerOff(stage.world, [...members, ...kept])
   for (const member of members) await emptyDisk(stage, member)
@@ -73,8 +79,8 @@ export async function revertDisk(stage: Stage, member: Member): Promise<End> {
   const keepsState = rng.chance(0.5)
   const index = join(member.folder, 'snapshot.index')
   const archives = [0, 1, 2].map((level) => join(member.folder, `snapshot.${level}.tar`))
-  // Only the last increment needs the host to stand still, and that is too short for a failover.
-  // Exit code 1 says that files changed meanwhile.
+  // The snapshot is a series of incremental tar archives. The host is suspended only for the last one, which is too short to cause a failover. tar
+  // exits with 1 if files changed while it read them.
   const save = (archive: string): Promise<string> =>
     asServerUser(
       'mkdir -p "$1"; tar -C "$1" --ignore-failed-read --exclude=lost+found -g "$2" -cf "$3" . || [ $? = 1 ]',
@@ -99,7 +105,10 @@ export async function revertDisk(stage: Stage, member: Member): Promise<End> {
   return () => bootInTurn(stage, hosts)
 }
 
-/** A paused machine. PostgreSQL runs again `headStartMs` before the guard and the agent, as if their clock had stood still. */
+/**
+ * Suspends all processes of a host, like a paused virtual machine. When the fault ends, PostgreSQL continues `headStartMs` before the lease guard and
+ * the agent, as if their clock had stood still.
+ */
 export function pauseHost(world: World, member: Member, headStartMs: number): End {
   const stopped = stopHost(world, member)
   return async () => {
@@ -142,7 +151,7 @@ export async function powerOff(world: World, members: readonly Member[]): Promis
     members.map(async (member) => {
       const plugIn = await world.network.unplug(member.name)
       const disk = world.diskOf(member)
-      // After an error ext4 writes nothing back.
+      // A file system error turns ext4 read-only, so that it discards unflushed data instead of writing them back.
       await disk.turnReadOnly()
       signalHost(world.namespaceOf(member.name), 'SIGKILL')
       await member.agentEnd()
@@ -178,8 +187,8 @@ async function bootInTurn({ rng, say, bootsAtOnce }: Stage, hosts: readonly Dark
 }
 
 /**
- * A standby accepts connections before it has replayed all of its WAL. Its startup process is held there, as if it had
- * a cold cache and gigabytes to go. Until then it runs in short steps, so that the moment is not missed.
+ * Suspends a starting standby's startup process for `holdMs` once the server accepts connections but has not replayed all its WAL, as if it had a
+ * cold cache and gigabytes to go. Until then the process is allowed to run only in short steps, so that this moment is not missed.
  */
 async function slowReplay(member: Member, holdMs: number): Promise<void> {
   const end = performance.now() + START_MS
@@ -208,7 +217,7 @@ export function childrenOf(member: Member, title: RegExp): readonly number[] {
   return childPids(member.postmasterPid()).filter((pid) => title.test(processTitle(pid)))
 }
 
-/** Cheap enough for polling, unlike a search of all processes. */
+/** Lists the children of a process. That is cheap enough for polling, unlike a search of all processes. */
 export function childPids(parent: number | null): readonly number[] {
   try {
     return readFileSync(`/proc/${parent}/task/${parent}/children`, 'utf8').split(' ').filter(Boolean).map(Number)

@@ -15,7 +15,7 @@ import { LOOK_MS, Observer } from './observer.ts'
 import type { World } from './world.ts'
 
 const READ_EVERY_MS = 5000
-/** The observer sees all that these faults do. Under any other, it cannot tell what a member is able to know. */
+/** The test's `Observer` sees all effects of these faults. During any other fault, it cannot tell which members are able to reach each other. */
 const PLAIN_FAULTS: readonly string[] = ['kill-agent', 'kill-host', 'kill-postmaster', 'power-loss', 'switchover']
 
 interface Reading {
@@ -25,7 +25,10 @@ interface Reading {
   readonly stories: readonly Story[]
 }
 
-/** Records the truth and what `why` would tell, and applies the simulator's judges to them and to the answers of `status`. */
+/**
+ * Records what really happens in the cluster, and what `matriarchctl why` would say. It then uses the simulator's checks to find false statements of
+ * `why` and `status`.
+ */
 export class Inquiry {
   readonly #observer: Observer
   readonly #readings: Reading[] = []
@@ -61,7 +64,7 @@ export class Inquiry {
       const reachable = isHidden ? null : (during(truths, askedAt, askedAt)[0]?.running ?? null)
       return { state, askedAt: askedAt - SHARED_MS - LOOK_MS, answeredAt, reachable }
     })
-    // The journals are merged by the members' wall clocks.
+    // Journal readings after the first clock step are not checked, because `why` merges the journals by the members' wall clocks.
     const steppedAt = Math.min(...faults.filter(({ kind }) => kind === 'clock-step').map(({ from }) => from))
     const readings = this.#readings.filter(({ at }) => at < steppedAt)
     const past = { truths, epochMs: this.#epochMs, cycleMs: (loopWait + retryTimeout) * 1000 + 2 * LOOK_MS }

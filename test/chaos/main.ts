@@ -164,7 +164,8 @@ async function againstPatroni(
     say(`chaos: no comparison: ${missing}`)
     return 3
   }
-  // With a longer `loop_wait`, the phase of the cycle alone could make a difference of 5 s.
+  // `loop_wait` is short here. With a longer one, the point in its cycle at which a fault hits an agent could alone make a difference of 5 s between
+  // Matriarch and Patroni.
   const timing = { ...options.timing, loopWait: 2 }
   const title = `${mode}${isDemanding ? ', demanding site' : ''}, ttl ${timing.ttl}, seed ${run.seed}`
   say(title)

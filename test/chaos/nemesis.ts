@@ -12,11 +12,11 @@ import type { World } from './world.ts'
 /** An agent that ended by itself is restarted within this time, as by a service manager. */
 const SUPERVISE_EVERY_MS = 1000
 
-/** Carries a plan out, and writes down what it did. */
+/** Injects the faults of a plan into the cluster, and records what it did. */
 export class Nemesis {
   readonly records: FaultRecord[] = []
   readonly destructions: Destruction[] = []
-  /** What the faults themselves observed. */
+  /** The violations that the code of a fault has noticed while it ran. */
   readonly violations: Violation[] = []
   /** Agents that ended although no fault killed them. */
   readonly unexpectedEnds: string[] = []
@@ -24,7 +24,7 @@ export class Nemesis {
   readonly #clients: Clients
   readonly #say: (text: string) => void
   readonly #roles: () => readonly Member[]
-  /** Hosts on which a fault of processes is going on. */
+  /** The hosts and disks that a running fault needs for itself; see `exclusiveHosts`. */
   readonly #occupied = new Set<string>()
   readonly #killed = new Set<string>()
 

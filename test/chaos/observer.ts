@@ -1,4 +1,7 @@
-/** Records the truth of real servers for the judges of `status` and `why`. It asks PostgreSQL, the DCS and the kernel, and never an agent. */
+/**
+ * Records the real state of the servers, against which the statements of `status` and `why` are checked. It asks PostgreSQL, the DCS and the kernel,
+ * and never an agent.
+ */
 import { lsn, parseLsn } from '../../src/cluster/wal/lsn.ts'
 import { timeline } from '../../src/cluster/wal/timeline.ts'
 import { processesOn } from '../harness/host-processes.ts'
@@ -10,7 +13,7 @@ import type { Branch, WalPosition } from '../simulation/pg/wal.ts'
 import { acknowledgedWrites, type History, type Moment } from './history.ts'
 import type { World } from './world.ts'
 
-/** A look begins this often, and takes no longer. */
+/** The interval between two polls of the cluster, and the time limit of each. */
 export const LOOK_MS = 500
 
 const SERVER = `
@@ -50,7 +53,10 @@ export class Observer {
     await this.#running
   }
 
-  /** Adds to each look the newest commit that the last leader had acknowledged. A failover may have given up those of other members. */
+  /**
+   * Returns the result of each poll, with the newest acknowledged commit if the last leader had acknowledged it. A commit of another member is left
+   * out, because a failover may have discarded it.
+   */
   truths(history: History): readonly Truth[] {
     const writes = acknowledgedWrites(history)
     let done = 0
@@ -117,7 +123,7 @@ export class Observer {
     if (!row || (row['history'] === null && row['timeline'] !== 1)) {
       const wasSilent = before?.server === 'unseen' || before?.server === 'down'
       const wal = before?.wal && { branch: before.wal.branch, lsn: UNKNOWN_END }
-      // postmaster.pid is on a disk that may hang.
+      // The process list is searched instead of reading postmaster.pid, because that file is on a disk that may hang.
       const isUp = processesOn(this.#world.namespaceOf(member.name)).some((pid) =>
         processTitle(pid).startsWith('postgres: '),
       )

@@ -8,7 +8,7 @@ export interface Outage {
   readonly ms: number
   /** Faults that were going on, or had just ended. */
   readonly faults: readonly FaultRecord[]
-  /** The longest part of the outage in which a majority could have acted without being disturbed again. */
+  /** The longest part of the outage that counts against the agents: a majority was able to take writes, and no new fault began. */
   readonly owedMs: number
 }
 
@@ -31,8 +31,8 @@ export function outagesOf(history: History, faults: readonly FaultRecord[], size
 }
 
 /**
- * In strict mode commits need a standby, and a former primary is none until it has been rewound. So it counts as away
- * until it is seen to stream or to lead again. The limit for healing bounds that time.
+ * Extends each fault of a primary until that member is seen to stream or to lead again. In strict mode commits need a standby, and a former primary
+ * cannot be one until it has been rewound. The run's time limit for becoming healthy again bounds that extension.
  */
 export function untilRejoined(faults: readonly FaultRecord[], streams: readonly Stream[]): readonly FaultRecord[] {
   return faults.flatMap((fault) => {

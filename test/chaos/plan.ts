@@ -176,7 +176,10 @@ export function planRound(rng: Rng, number: number, kinds: readonly FaultName[])
   return [first, { ...draw(others), number: number + 1, atMs, isAfterPrevious }]
 }
 
-/** Faults that are carried out one by one, each from time 0: long enough to be named, and some for a failover. */
+/**
+ * Plans faults that are carried out one by one, so each has the start time 0. All last long enough for the dashboard to report them, and some long
+ * enough for a failover.
+ */
 export function planSingleFaults(rng: Rng, count: number, kinds: readonly FaultName[]): readonly PlannedFault[] {
   const weighted = kinds.flatMap((kind) => Array.from({ length: FAULTS[kind].weight }, () => kind))
   return Array.from({ length: count }, (_, i) => ({

@@ -9,7 +9,7 @@ import { type FaultRecord, isAcknowledged, type Moment, type Read, type Write } 
 export const READ_ROWS = 8
 /** After a pause, the guard may need this long to get a processor and stop PostgreSQL. */
 const GUARD_MS = 1000
-/** A killed backend or a PANIC: with `restart_after_crash` the postmaster recovers without the agent. */
+/** These faults kill a backend or cause a PANIC. With `restart_after_crash` the postmaster then recovers by itself, without the agent. */
 const CRASHING = new Set(['crash-loop', 'full-disk'])
 
 export interface ReadVerdict {

@@ -28,7 +28,10 @@ const HEAL_LIMIT_MS = 180_000
 const PATIENCE_MS = 45_000
 const LOOK_EVERY_MS = 500
 
-/** Begins rounds for `lengthMs`, and ends with the first one after which the cluster does not heal or its members differ. */
+/**
+ * Runs rounds of faults for `lengthMs`. It stops early after a round in which the cluster does not become healthy again, or its members end up with
+ * different data.
+ */
 export async function runRounds(
   rounds: Rounds,
   plan: { readonly rng: Rng; readonly kinds: readonly FaultName[]; readonly lengthMs: number },

@@ -31,7 +31,10 @@ export interface RunOptions {
   readonly quickStart: number | null
   /** Whether the claims of `status` and `why` are compared with what happens. */
   readonly verdict: boolean
-  /** Unless this is 0, so many single faults on a healthy cluster replace the plan for `lengthMs`. This needs `verdict`. */
+  /**
+   * If this is not 0, that many faults are injected one at a time, each into a healthy cluster, instead of a random plan that lasts `lengthMs`. It
+   * needs `verdict`.
+   */
   readonly singleFaults: number
   /** The logs stay also when nothing was wrong. */
   readonly keep: boolean
@@ -102,7 +105,7 @@ async function attack(world: World, options: RunOptions): Promise<Omit<RunResult
       for (const fault of planSingleFaults(rng.fork('faults'), options.singleFaults, named)) {
         if (signal.aborted) break
         await world.cluster.healthy(HEAL_LIMIT_MS)
-        // Otherwise a problem left over from the last fault would count as naming this one.
+        // Otherwise a problem that the dashboards still show from the last fault would count as their report of the next one.
         await until('no page names the next fault', HEAL_LIMIT_MS, () =>
           page.latest.every(({ problems }) => !problems.some(({ text }) => CAUSES[fault.kind]?.test(text))),
         )
@@ -113,7 +116,7 @@ async function attack(world: World, options: RunOptions): Promise<Omit<RunResult
       unhealed.push(...(await runRounds({ world, clients, nemesis, say: tell, signal }, plan)))
     } else await nemesis.run(planFaults(rng.fork('faults'), lengthMs, kinds), signal)
   } catch (error) {
-    // What was seen until then is judged all the same.
+    // What the clients saw before this error is still checked.
     const reason = error instanceof Error ? error.message : String(error)
     unhealed.push({ rule: 'nemesis', text: `the faults could not be carried out to the end: ${reason}` })
     await world.network.restore()

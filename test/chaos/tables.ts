@@ -7,7 +7,7 @@ import type { FinalState } from './history.ts'
 export const ACCOUNTS = 20
 export const OPENING_BALANCE = 1000
 
-/** No client writes to these, so no page image in the WAL repairs their damage. */
+/** No client writes to these tables, so no full-page image in the WAL would repair a damaged page and hide the damage. */
 export const COLD_TABLES = ['cold', 'cold_elsewhere']
 export const CHANGE_COLD_TABLES = COLD_TABLES.map((name) => `UPDATE ${name} SET n = n + 1 WHERE id % 10 = 0`).join('; ')
 const coldTable = (name: string): string =>
@@ -70,7 +70,7 @@ export function standbysOf(names: string): number {
   return names === '' ? 0 : Number(/^(?:ANY |FIRST )?(\d+) ?\(/i.exec(names)?.[1] ?? 1)
 }
 
-/** After an hour there are hundreds of thousands of rows. */
+/** The time limit for reading a table at the end. It is long, because an hour's run writes hundreds of thousands of rows. */
 const READ_LIMIT_MS = 120_000
 
 const read = (member: Member, sql: string): Promise<readonly Row[]> => query(member.server, sql, [], READ_LIMIT_MS)

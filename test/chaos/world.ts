@@ -29,7 +29,10 @@ export const MAXIMUM_LAG = 1_048_576
  */
 const DISK_MB = 640
 const DISK_MB_A_MINUTE = 40
-/** This allows for heavy WAL. It need not grow with time, because every round ends with a healthy cluster that recycles WAL. */
+/**
+ * The disk size for the quick start's cluster, whose clients write much WAL. It need not grow with the length of the run, because every round ends
+ * with a healthy cluster that recycles WAL.
+ */
 const QUICK_START_DISK_MB = 1800
 
 /** Without `noauto_da_alloc` ext4 flushes a file that replaces another, which hides a missing sync. `discard` frees memory. */

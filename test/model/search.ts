@@ -13,13 +13,16 @@ const DEPTH = 2_000_000
 export interface Bounds {
   readonly members: number
   readonly witness?: boolean
-  /** `lease`: any member succeeds at once. `election`: nothing fences the old primary, as on a paused machine. */
+  /**
+   * The part of a failover to check. With `lease` there is no election, and any member may be promoted once the leader key is gone. With `election`
+   * there is no peer lease, so nothing fences the old primary, as on a paused machine.
+   */
   readonly part: 'lease' | 'election' | 'both'
   readonly changesSyncKey?: boolean
-  /** Each epoch has one of two timeouts, and in an epoch with the longer one so has each heartbeat. */
+  /** Each epoch of the peer lease has either a short or a long timeout. In an epoch with the long one, each heartbeat may name either. */
   readonly changesTimeout?: boolean
   readonly ticks?: Ticks
-  /** Names of constants in the model. */
+  /** `mistake` and `goal` name constants in failover.pml: a bug to plant, and a state that the search must be able to reach. */
   readonly mistake?: string
   readonly goal?: string
   readonly limits?: { readonly depth?: number; readonly hashBits?: number }
@@ -32,13 +35,13 @@ export interface Ticks {
   readonly guardTicks: number
 }
 
-/** Twelfths of the timeout, as the code divides it. */
+/** The durations of the peer lease in twelfths of its timeout, as the agent's code divides it. */
 export const EXACT: Ticks = { promiseTicks: 12, leaseTicks: 10, driftTicks: 1, guardTicks: 1 }
-/** The same order of deadlines with fewer states. Drift and guard share a tick. */
+/** Durations that keep the deadlines in the same order as `EXACT`, but give fewer states. Clock drift and the lease guard's delay share one tick. */
 const COARSE: Ticks = { promiseTicks: 2, leaseTicks: 1, driftTicks: 0, guardTicks: 1 }
 
 export interface Outcome {
-  /** The name of the assertion that failed; `null`: none can. */
+  /** The name of the assertion that failed, or `null` if no reachable state violates one. */
   readonly violated: string | null
   readonly states: number
 }
@@ -55,7 +58,10 @@ export function plantedMistakes(): readonly string[] {
   return block.match(/\b[A-Z_]{4,}\b/g) ?? []
 }
 
-/** Builds the verifier, which is removed after the file's tests. @returns its search, which throws unless it has a verdict */
+/**
+ * Compiles the SPIN verifier of the model, which is removed after the file's tests.
+ * @returns a function that runs one search, and throws if the search ends without a verdict
+ */
 export function buildVerifier(optimization: '-O1' | '-O2'): (bounds: Bounds) => Outcome {
   const cwd = mkdtempSync(join(tmpdir(), 'matriarch-model-'))
   after(() => rmSync(cwd, { recursive: true, force: true }))
@@ -86,7 +92,7 @@ export function buildVerifier(optimization: '-O1' | '-O2'): (bounds: Bounds) => 
   }
 }
 
-/** The verifier also prints `errors: 0` and exits with 0 after a search that it has cut short. */
+/** Parses the verifier's output. `errors: 0` and exit code 0 are not enough for a pass, because a search that was cut short gives them too. */
 export function outcomeOf(output: string): Outcome {
   const states = Number(/([\d.e+]+) states, stored/.exec(output)?.[1])
   const violated = /assertion violated (\w+)/.exec(output)?.[1]

@@ -25,13 +25,13 @@ export interface UpgradeRecord {
   readonly slots: Readonly<Record<string, string>>
   /** No rollback is possible any more, and neither cluster replicates from the other. */
   readonly isFinished: boolean
-  /** The name by which routers know the cluster since an earlier upgrade. */
+  /** The name by which routers know the cluster, if an earlier upgrade has left them with another name than its scope. */
   readonly routedAs?: string
   /** The upgrade has set `wal_writer_delay`, not the user, so the setting is removed when the upgrade ends. */
   readonly ownsWalWriterDelay?: true
   /** The `step` at which the clients came to their present cluster. Earlier releases drop this field whenever they write the record. */
   readonly clientsSince?: number
-  /** How the last cutover or rollback was to treat open transactions. */
+  /** How open transactions are treated in the present cutover or rollback, or were in the last one. */
   readonly patience?: Patience
 }
 

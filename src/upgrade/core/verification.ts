@@ -42,7 +42,10 @@ export function hasDifference(verification: Verification | null): boolean {
   return verification !== null && verification.different.count > 0
 }
 
-/** A run that could not check everything does not clear a known difference. */
+/**
+ * Whether the result `next` replaces the stored result `last`. A run of `upgrade verify` that could not check everything does not replace one that
+ * found a difference.
+ */
 export function replaces(next: Verification, last: Verification | null): boolean {
   return hasPassed(next) || hasDifference(next) || !hasDifference(last)
 }

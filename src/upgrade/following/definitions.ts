@@ -7,7 +7,7 @@ import { UPGRADE_ROLE } from './side.ts'
 export const USER_SCHEMA = `nspname !~ '^pg_' AND nspname NOT IN ('information_schema', '${UPGRADE_ROLE}')`
 const FIRST_USER_OID = 16384
 
-/** Leaves out objects that belong to an extension or to another object, because that one defines them. */
+/** Leaves out objects that are part of an extension or of another object, because they follow from the definition of that extension or object. */
 const standsAlone = (catalog: string, oid: string, kinds = `'e', 'i'`): string =>
   `${oid} NOT IN (SELECT objid FROM pg_depend WHERE classid = '${catalog}'::regclass AND objsubid = 0 AND deptype IN (${kinds}))`
 const sorted = (array: string): string =>

@@ -169,8 +169,9 @@ END $following$`
 }
 
 /**
- * Sets the LSN of the other cluster from which the disabled subscriptions continue. Everything before that LSN came from this cluster. Advancing
- * the slots on the other cluster is not enough, because a slot can be at an earlier LSN after a restart or on a standby.
+ * Makes the disabled subscriptions continue at `position`, an LSN of the other cluster. This cluster already has everything before that LSN, because
+ * those changes came from here. Advancing the slots on the other cluster is not enough, because a slot can be at an earlier LSN after a restart or on
+ * a standby.
  * @throws {ServerRefused}
  */
 export async function followFrom(server: Server, step: number, position: string): Promise<void> {

@@ -1,8 +1,8 @@
 import { UPGRADE_ROLE } from './side.ts'
 
 /**
- * These commands stay allowed during a logical upgrade, because no rows are lost if only one cluster runs them. Privileges are compared before
- * clients move. So are roles, for which no event trigger fires.
+ * These commands stay allowed during a logical upgrade, because no rows are lost if only one cluster runs them. A difference in privileges is found
+ * when the clusters are compared before a cutover or rollback. So is a difference in roles, for whose commands no event trigger fires.
  */
 const HARMLESS = ['CREATE INDEX', 'ALTER INDEX', 'REINDEX', 'REFRESH MATERIALIZED VIEW', 'GRANT', 'REVOKE']
 const ALLOWED = HARMLESS.map((tag) => `'${tag}'`).join(', ')
@@ -16,9 +16,9 @@ DROP EVENT TRIGGER IF EXISTS ${UPGRADE_ROLE}_index;
 DROP SCHEMA IF EXISTS ${UPGRADE_ROLE} CASCADE`
 
 /**
- * Refuses DDL while one cluster replicates from the other, because the rows of a table that only one cluster has would be lost silently.
- * Temporary tables and indexes are allowed, but a replica identity cannot be dropped, because a published table without one accepts no UPDATE or
- * DELETE. The guard is always recreated, because a function that existed before would keep its owner.
+ * Refuses DDL while one cluster replicates from the other, because the rows of a table that only one cluster has would be lost silently. Temporary
+ * tables and indexes are allowed, but a replica identity cannot be dropped, because a published table without one accepts no UPDATE or DELETE. The
+ * event triggers and their function are always dropped and created anew, because a function that is only replaced keeps its former owner.
  */
 export const GUARD = `${NO_GUARD};
 CREATE SCHEMA ${UPGRADE_ROLE};

@@ -15,7 +15,7 @@ const UNION_MAX = 100
 export async function readSequences(server: Server, database: string): Promise<Sequences> {
   const rows = await server.rows(database, VALUES)
   const values = new Map(rows.flatMap(([name, value]) => (name && value ? [[name, value] as const] : [])))
-  // The view has no value after setval(..., false) or RESTART, until the next number is drawn.
+  // pg_sequences shows no value after setval(..., false) or RESTART, until the next nextval(). Such sequences are queried directly.
   const others = rows.flatMap(([name, value]) =>
     name && !value
       ? [`SELECT ${quoteLiteral(name)} AS name, last_value || ', ' || is_called AS value FROM ${name}`]

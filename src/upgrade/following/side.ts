@@ -109,7 +109,7 @@ const AGENTS = `SELECT pg_catalog.array_agg(pg_catalog.makeaclitem(oid, 10, 'CON
  * Selects all sessions but those of the upgrade and of agents. Any client can choose its application_name, so its role is checked too.
  *
  * The launcher of pg_cron counts as a client, because it would go on writing to cron.job_run_details, where the rows of the other cluster arrive.
- * It is restarted each second, and fails at its first write until this cluster is opened to clients.
+ * Once terminated, the launcher is restarted each second, and fails at its first write for as long as this cluster is closed to clients.
  */
 const CLIENTS = `backend_type ~ '^(client backend|pg_cron)' AND pid <> pg_catalog.pg_backend_pid()
   AND NOT (application_name ~ '^(Patroni |matriarch)' AND usesysid IN (SELECT oid FROM pg_catalog.pg_roles WHERE ${READS_FILES}))`

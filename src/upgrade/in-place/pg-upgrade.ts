@@ -84,7 +84,7 @@ export async function checkRunning(
   if (problem === null) return null
   const logs = await logsOf(prepared)
   if (!NO_LOGIN.test(problem)) throw new Error(await withKeptLogs(problem, logs, prepared.logDir))
-  // These logs would be mistaken for the cause of a later failure.
+  // The check has failed only because it could not log in. Its logs are removed, because they would be mistaken for the cause of a later failure.
   for (const file of logs) await rm(file)
   return problem
 }

@@ -303,8 +303,8 @@ export class UpgradeKeeper {
     }
     if (found.step !== wanted.step || found.isOpen !== wanted.isOpen) await server.set(wanted)
     if (record.isMoving || record.isFinished) return null
-    // A cluster that serves clients still subscribes if its last leader was lost in the middle of a cutover or rollback. Each row would then
-    // circle between the clusters for ever.
+    // The cluster that serves the clients can still have enabled subscriptions, if its former leader was lost in the middle of a cutover or rollback.
+    // They are disabled here, or each row would circle between the clusters for ever.
     if (found.follows === wanted.isOpen) await server.setFollowing(record, !wanted.isOpen)
     if (!wanted.isOpen) void this.#skipOwnWal(record)
     return null

@@ -38,7 +38,10 @@ export type Moved =
   | { readonly kind: 'not open yet'; readonly reason: string }
 
 const POLL_MS = 2
-/** This pause keeps other work away from the time in which clients are held, because both clusters often share their hosts. */
+/**
+ * A pause just before clients are held, and again just after. It keeps other work of the upgrade from prolonging their wait, because both clusters
+ * often share their hosts.
+ */
 const CALM_MS = 200
 const STORE_LIMIT_MS = 5000
 /**
@@ -181,8 +184,8 @@ async function sameLeaders(...sides: readonly SideServer[]): Promise<void> {
 }
 
 /**
- * The copied values are final only once the subscriber has applied everything, because a TRUNCATE that is still on its way restarts sequences
- * there.
+ * Copies the values of the sequences that differ. They are final only if the subscriber has applied everything, because a replicated TRUNCATE that
+ * arrives later can restart sequences there.
  */
 async function copySequences(from: SideServer, to: SideServer, { slots, step }: UpgradeRecord): Promise<void> {
   const copy = async (database: string): Promise<void> => {

@@ -65,8 +65,8 @@ async function underLock(pair: DatabasePair, table: string): Promise<void> {
   const { database, locker, limitMs } = pair
   const halfMs = Math.ceil(limitMs / 2)
   try {
-    // The server limits both the wait for the lock and how long it is held, even if this program freezes. Autovacuum gives way after
-    // deadlock_timeout.
+    // The server limits both the wait for the lock and how long it is held, even if this program freezes. deadlock_timeout is short, because an
+    // autovacuum worker that blocks the lock is cancelled only after that time.
     await locker.rows(
       database,
       `BEGIN; SET LOCAL lock_timeout = ${halfMs}; SET LOCAL deadlock_timeout = ${Math.ceil(halfMs / 10)};

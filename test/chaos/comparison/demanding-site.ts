@@ -1,5 +1,5 @@
-// What production databases have and a new cluster lacks: session defaults, triggers, long transactions, and tools
-// that rewrite the configuration.
+// Sets up the "demanding site", a cluster with what production databases have and a new one lacks: session defaults, triggers, long transactions, and
+// tools that rewrite the configuration.
 import { join } from 'node:path'
 import type { Member } from '../../harness/member.ts'
 import { signalAll } from '../../harness/processes.ts'
@@ -37,7 +37,10 @@ const TRIGGERS = `
     EXECUTE 'CREATE EVENT TRIGGER audit_login ON login EXECUTE FUNCTION site.audit()';
   END IF; END $$`
 
-/** As Ansible's modules do: comments move or go, rules are sorted, one setting is enforced, and the files are replaced. */
+/**
+ * This script rewrites the configuration files as Ansible's modules do: it moves or removes comments, sorts rules, enforces one setting, and replaces
+ * the files.
+ */
 const REWRITE = `set -e; cd "$1"; umask 077
   LC_ALL=C sort -u pg_hba.conf > rewritten; sync rewritten; mv rewritten pg_hba.conf
   { sed -e '/^#/d' -e '/^work_mem/d' postgresql.conf; echo 'work_mem = 5MB'; } > rewritten
@@ -57,7 +60,8 @@ export async function prepareRound(members: readonly Member[], primary: Member, 
     await administer(member, name === null ? [] : [`ALTER SYSTEM SET ${name} = '${SERVER_DEFAULTS[name]}'`])
   }
   if (!round.hasSubtransactions) return () => {}
-  // A standby that starts from this checkpoint accepts no connection until the transaction has ended.
+  // This transaction stays open with more than 64 subtransactions. A standby that starts from the checkpoint below accepts no connection until it has
+  // ended.
   const session = await administratorOf(primary)
   await session.query(`BEGIN; ${'SAVEPOINT s; INSERT INTO site.audit DEFAULT VALUES;'.repeat(100)}`, [], LIMIT_MS)
   for (const member of new Set([primary, ...members])) await administer(member, ['CHECKPOINT'])

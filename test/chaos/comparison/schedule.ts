@@ -1,7 +1,7 @@
 import { Rng } from '../../simulation/engine/random.ts'
 import { FAULTS, type FaultName, type PlannedFault, planRound } from '../plan.ts'
 
-/** Faults whose effect does not depend on chance or on an agent's own timing, so that both sides get the same. */
+/** Faults whose effect depends neither on chance nor on an agent's own timing, so that Matriarch and Patroni face the same fault. */
 export const COMPARED_FAULTS: readonly FaultName[] = [
   'cut-off',
   'cut-off-sending',
@@ -26,7 +26,7 @@ export const COMPARED_FAULTS: readonly FaultName[] = [
   'rebuild-minority',
 ]
 
-/** Each of these can stop an agent for good, so the demanding site has them in some rounds only. */
+/** Each of these server-wide defaults can stop an agent for good, so the cluster of demanding-site.ts gets one only in some rounds. */
 export const SERVER_DEFAULTS = {
   default_transaction_isolation: 'serializable',
   default_transaction_read_only: 'on',
@@ -37,7 +37,7 @@ export type ServerDefault = keyof typeof SERVER_DEFAULTS
 export interface Round {
   readonly number: number
   readonly faults: readonly PlannedFault[]
-  /** This field and the next apply only at the demanding site. */
+  /** This field and the next apply only to a cluster that demanding-site.ts has set up. */
   readonly serverDefault: ServerDefault | null
   readonly hasSubtransactions: boolean
 }
@@ -54,7 +54,7 @@ export function scheduleRound(seed: string, number: number, kinds: readonly Faul
   const outlastsLease =
     rng.chance(0.5) && least < most && first.on === 'primary' && FAULTS[first.kind].target === 'member'
   const faults = [outlastsLease ? { ...first, forMs: ttlMs + BEYOND_LEASE_MS } : first]
-  // Most faults cannot hit a host that is under another one.
+  // While a first fault on the primary lasts, the second goes to a replica, because most faults cannot hit a host that already has one.
   if (second) faults.push(first.on === 'primary' && !second.isAfterPrevious ? { ...second, on: 'replica' } : second)
   return {
     number,

@@ -25,7 +25,9 @@ export interface Pair {
   readonly patroni: Outcome
 }
 
-/** Matriarch's result. `excused` means that Patroni was sooner, but lost more commits or had two primaries. */
+/**
+ * How Matriarch did against Patroni in a round. `excused` means that Patroni took writes again sooner, but lost more commits or had two primaries.
+ */
 export type Score = 'worse' | 'excused' | 'level' | 'better'
 
 const MARGIN_MS = 5000

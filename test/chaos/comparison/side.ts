@@ -130,8 +130,9 @@ export class Side {
   }
 
   /**
-   * Faults aim at the roles from before the round: otherwise the side that fails over sooner would lose a second primary
-   * while the other loses none. The first standby is the synchronous one, or the successor of a primary that was hit.
+   * Returns a function that lists the targets for faults: the primary from before the round, then the standbys. If faults followed the current
+   * primary, the cluster that fails over sooner would lose a second primary while the other loses none. The first standby is the synchronous one, or
+   * the new primary if the round's first fault hit the old one.
    */
   #rolesIn({ faults: [first] }: Round, primary: Member): () => readonly Member[] {
     const counted = this.#clients.streams.at(-1)?.replicas ?? []

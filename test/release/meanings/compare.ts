@@ -62,7 +62,10 @@ function assertNone(subject: string, lines: readonly string[]): void {
   assert.ok(lines.length === 0, `${subject}:\n${lines.join('\n')}\n`)
 }
 
-/** The clusters run side by side and are read until they agree. A value that is still settling agrees later, and a changed one never does. */
+/**
+ * Declares the test that compares what scripts can read from the current build and from these releases. The clusters run side by side, and are read
+ * repeatedly until they agree. So a value that is still settling passes later, whereas a real difference never does.
+ */
 export function compareWithReleases(commits: readonly string[]): void {
   const skip = commits.map(lacksCommit).find(Boolean) ?? false
   test("scripts read the same values and exit codes from today's build as from a release", {

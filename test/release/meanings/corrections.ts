@@ -1,6 +1,8 @@
 import type { STATES } from './states.ts'
 
-/** A value that deliberately differs from a release's. It must differ for each of its releases in each of its states. */
+/**
+ * A value that deliberately differs from a release's. The difference must occur with each of the listed `releases` in each of the listed `states`.
+ */
 interface Correction {
   readonly releases: readonly string[]
   readonly states: readonly (keyof typeof STATES)[]

@@ -41,8 +41,8 @@ const VARYING = [
 ]
 
 /**
- * Whether these are present depends on timing: the trend of a shared disk, the last incident, a commit that came after the copy, and
- * what an agent learned if it saw its standby before that streamed.
+ * These fields are not compared, because their presence depends on timing: the forecast of when the shared disk is full, the last incident, the time
+ * of the last replayed commit, and the vote details that an agent has only if it polled its standby before that began to stream.
  */
 const LEFT_OUT = /\.(fullInMs|last|replayed_timestamp|vote\.(replayed|heard_timeline))$/
 
@@ -93,7 +93,10 @@ export async function readRoutes(cluster: Cluster): Promise<readonly Reading[]> 
   return found
 }
 
-/** Each released reading needs a current one of its own. An added field or item is no change, unless its list was empty. */
+/**
+ * Lists the readings of a release that the current build lacks or reports with another value. Each current reading can match only one. A new field or
+ * list item does not count as a change, unless the release's list was empty.
+ */
 export function changes(released: readonly Reading[], current: readonly Reading[]): readonly string[] {
   const unused = [...current]
   const missing = released.filter(([path, value]) => {

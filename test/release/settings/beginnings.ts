@@ -129,7 +129,7 @@ export const CUSTOM_BOOTSTRAP: Scenario = {
   async play(scene) {
     await makeBackup(scene, await scene.member('source'))
     const restore_command = `cp ${scene.path('archive')}/%f %p`
-    /** Each is the first member of a cluster of its own. */
+    /** Prepares a member that bootstraps a cluster of its own by restoring the backup. */
     const restored = async (name: string, method: ConfigDocument, more = ':'): Promise<Member> => {
       const member = await scene.member(name, name)
       const script = `${member.folder}/restore.sh`

@@ -9,7 +9,7 @@ export type Facts = Readonly<Record<string, string>>
 export interface Reading {
   readonly startedAt: string
   readonly loadedAt: string
-  /** Its agent reloads it in each cycle. */
+  /** The agent reloads this server's configuration in every cycle, although nothing changes. */
   readonly keepsReloading?: boolean
   /** A setting with PostgreSQL's default value, and any other empty fact, is left out. */
   readonly facts: Facts

@@ -11,7 +11,7 @@ interface Pair {
   readonly set: (title: string, parameters: ConfigDocument) => Promise<unknown>
 }
 
-/** The standby may not take over, so that the roles are the same after a start that fails. */
+/** Starts a primary and a standby. The standby has the tag `nofailover`, so that the roles stay the same even if the primary fails to start. */
 async function startPair(scene: Scene): Promise<Pair> {
   const [primary, standby] = [await scene.member('n1'), await scene.member('n2')]
   standby.config['tags'] = { nofailover: true }

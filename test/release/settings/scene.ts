@@ -1,5 +1,5 @@
-// Servers whose configuration a scenario changes step by step. Nothing here tells which agent runs them: the requests are those of
-// the REST API that Patroni and Matriarch share.
+// Servers whose configuration a scenario changes step by step. The code works with either agent, because it uses only the REST API that Patroni and
+// Matriarch share.
 import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -26,11 +26,17 @@ export interface Scenario {
 
 /** The shortest cycle, and a lease that outlasts a busy machine. */
 const TIMING = { ttl: 120, loopWait: 1, retryTimeout: 30 }
-/** An agent sees a change in one cycle, and has acted on it when the next one begins. */
+/**
+ * The servers count as settled if nothing changes for this many cycles. An agent sees a change in one cycle, and has acted on it when the next one
+ * begins.
+ */
 const QUIET_CYCLES = 2
-/** An unexpected outcome is watched for this many more quiet periods, because an effect may come late on a busy machine. */
+/**
+ * After an unexpected outcome, the servers are left to settle and are read again up to this many times, because an effect may come late on a busy
+ * machine.
+ */
 const SECOND_LOOKS = 3
-/** After this many consecutive quiet periods with a reload that changes nothing, the reloads count as endless. */
+/** An agent counts as reloading without end if this many readings in a row differ only in the time of the last reload. */
 const ENDLESS_RELOADS = 4
 
 interface Report {
@@ -153,7 +159,7 @@ export class Scene {
     return Object.fromEntries(entries)
   }
 
-  /** Readings that have stayed the same while each agent went through its quiet cycles. */
+  /** Waits until the readings of all running servers have stayed the same for `QUIET_CYCLES` cycles of each agent, and returns them. */
   #settled(): Promise<ReadonlyMap<string, Reading>> {
     const members = this.#cluster.members.filter(({ isRunning }) => isRunning)
     const look = async (): Promise<ReadonlyMap<string, Reading>> =>
@@ -198,7 +204,7 @@ async function reportOf(member: Member): Promise<Report> {
   return (await member.report()) ?? {}
 }
 
-/** An agent reads the DCS at the beginning of each cycle. */
+/** Waits for `QUIET_CYCLES` cycles of the member's agent. They are counted by `dcs_last_seen`, because each cycle begins by reading the DCS. */
 async function cycles(member: Member): Promise<void> {
   const seen = new Set<number>()
   await until(`${member.name} has gone through ${QUIET_CYCLES} cycles`, STEP_MS, async () => {

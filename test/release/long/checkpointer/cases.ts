@@ -19,7 +19,8 @@ export interface Case {
 const SAFE: Result = { safety: 'two copies', waiting: 'none' }
 const ALONE: Result = { safety: 'no standby', waiting: 'none' }
 
-// The exceptions, each of which is a row under "A busy checkpointer" in docs/replication-modes.md.
+// The expected results of the cases in which commits are unprotected or have to wait. Each is a row under "A busy checkpointer" in
+// docs/replication-modes.md.
 const JOINS_A_LONE_PRIMARY: Result = { safety: 'one copy', waiting: 'none' }
 const HAS_NO_PROVEN_PLACEHOLDER: Result = { safety: 'no commit', waiting: 'promotion waits' }
 const HAS_NO_AGENT_TO_RELEASE: Result = { safety: 'no commit', waiting: 'commits wait' }

@@ -1,5 +1,5 @@
-// A cluster in which checkpointers can be held, and the two questions that each case asks of it. Nothing here tells which agent runs
-// the members: the requests are those of the REST API that Patroni and Matriarch share.
+// A cluster whose checkpointers can be suspended. Each case measures two things: whether a commit waits for a standby, and whether a promotion or a
+// commit waits for the checkpointer. The code works with either agent, because it uses only the REST API that Patroni and Matriarch share.
 import assert from 'node:assert/strict'
 import { join } from 'node:path'
 import { Cluster } from '../../../harness/cluster.ts'
@@ -14,7 +14,10 @@ import { provide } from '../../settings/agents.ts'
 export const STEP_MS = 90_000
 /** The test deletes the keys of a lost host, so no case waits for `ttl`. */
 const TIMING = { ttl: 40, loopWait: 1, retryTimeout: 10 }
-/** How long a commit must stay unconfirmed. An agent that confirms commits itself acts sooner, and one that drops a silent standby acts later. */
+/**
+ * How long a commit must wait for the frozen standbys to count as protected. An agent that releases waiting commits by itself does so sooner. The
+ * time cannot be much longer, because an agent then drops the silent standby, which also ends the wait.
+ */
 const UNCONFIRMED_MS = 1500
 const INSERT = 'INSERT INTO orders DEFAULT VALUES'
 const INITDB = [{ encoding: 'UTF8' }, { locale: 'C' }, { 'wal-segsize': '1' }, 'data-checksums', 'no-sync']
@@ -22,7 +25,10 @@ const INITDB = [{ encoding: 'UTF8' }, { locale: 'C' }, { 'wal-segsize': '1' }, '
 export type Mode = 'on' | 'quorum' | 'strict'
 
 export interface Result {
-  /** `one copy, promised two`: the `sync` key meanwhile names a standby, which a failover would promote without the commit. */
+  /**
+   * How many servers have an acknowledged commit. `one copy, promised two` means only the primary, although the `sync` key names a standby, which a
+   * failover would promote without the commit.
+   */
   readonly safety: 'two copies' | 'one copy' | 'one copy, promised two' | 'no standby' | 'no commit'
   readonly waiting: 'none' | 'promotion waits' | 'commits wait'
 }
@@ -37,7 +43,7 @@ export interface Roles {
 export interface Watch {
   /** A promotion or commit that takes longer than this counts as waiting for the checkpointer. */
   readonly patienceMs: number
-  /** Called at the moment when a DBA should be able to see what is coming. */
+  /** A case calls this at the moment when `status` should warn a DBA of a problem with a checkpointer, if there is one. */
   readonly lookAtStatus: () => Promise<void>
 }
 
@@ -111,7 +117,10 @@ export class Scene {
     await Promise.all(this.cluster.members.filter(({ isRunning }) => isRunning).map(pass))
   }
 
-  /** Stops their checkpointers while those are idle and hold no lock. Like one that syncs files, they then handle no reload. */
+  /**
+   * Suspends the checkpointers of these members while they are idle and hold no lock. Like a checkpointer that is busy syncing files, they then
+   * process no configuration reload.
+   */
   async hold(...members: readonly Member[]): Promise<void> {
     const idle = "SELECT pid FROM pg_stat_activity WHERE wait_event = 'CheckpointerMain'"
     for (const member of members)
@@ -144,7 +153,10 @@ export class Scene {
       await this.cluster.store.delete(this.cluster.key(key))
   }
 
-  /** The answer comes only after the promotion, which may wait. */
+  /**
+   * Requests a switchover without awaiting the answer, which comes only after the promotion. The promotion may be waiting for a suspended
+   * checkpointer.
+   */
   switchOver({ primary, successor }: Roles): void {
     void primary.rest('POST', '/switchover', { leader: primary.name, candidate: successor.name }, STEP_MS)
   }
@@ -207,7 +219,10 @@ export class Scene {
     }
   }
 
-  /** Commits while no standby can confirm anything, although all of them stream and the agent has had time to name one. */
+  /**
+   * Finds out whether a commit waits for a standby. It lets all standbys stream and the agent choose a synchronous one, then freezes their WAL
+   * receivers and commits.
+   */
   async #copies(primary: Member, session: Session, standbys: readonly Member[]): Promise<Result['safety']> {
     await this.cluster.healthy(STEP_MS)
     await this.cycles()
