@@ -16,8 +16,8 @@ const RAFT = ['raft/core', 'raft/kv', 'raft/replica']
 const BORDER = ['cluster', 'ports', 'files', 'config', 'http', 'log']
 
 /**
- * The order of the rooms: imports go downwards only. The pure rooms (no packages at all) are the ones that run in the
- * simulator; adapters never see each other; only agent/ knows them all.
+ * What each folder (room) may import. Imports go only from higher to lower layers. The pure rooms, which import no built-in module, run in the
+ * simulator. Adapters never import each other, and only agent/ imports them all.
  */
 export const ROOMS: Readonly<Record<string, RoomRule>> = {
   // This room uses only the parser of croner, which reads no clock.
@@ -57,14 +57,14 @@ export const ROOMS: Readonly<Record<string, RoomRule>> = {
   'src/fence': { rooms: BORDER, packages: ['node:', 'koffi'] },
   'src/client': { rooms: [], packages: ['node:'] },
   'src/api': { rooms: [...BORDER, 'diagnostics'], packages: ['node:'] },
-  // It has no adapter and no built-in module, so it reaches only what `ports/observer.ts` offers. Of `api` it runs the handlers
-  // that only read.
+  // `observe` may import no adapter and no built-in module, so it reaches only what `ports/observer.ts` offers. From `api` it uses only the handlers
+  // that change nothing.
   'src/observe': {
     rooms: [...PURE, 'diagnostics', 'api'],
     files: ['ha/leadership/preview.ts', 'ha/fast-failover/timing.ts', 'peers/status.ts'],
     packages: [],
   },
-  // Of `ha` it runs only the preview of an election, for the forecast of `member`.
+  // From `ha`, matriarchctl uses only the preview of an election, for the forecast of `matriarchctl member`.
   'src/ctl': {
     rooms: [
       ...BORDER,
@@ -123,9 +123,9 @@ export const ROOMS: Readonly<Record<string, RoomRule>> = {
     packages: ['node:'],
   },
   'src/image': { rooms: [...BORDER, 'pg-tools', 'backup', 'backup/core', 'system', 'kubernetes'], packages: ['node:'] },
-  // Half of the contract runs on real servers.
+  // The contract tests need the harness, because they run on real servers as well as on simulated ones.
   'test/simulation/pg/contract': { rooms: [...PURE, 'test/simulation', 'test/harness'], packages: ['node:'] },
-  // Of `agent` and `ctl` it runs only parts that do no I/O, such as the name check and the journal.
+  // From `agent` and `ctl`, the simulator uses only parts that do no I/O, such as the name check and the journal.
   'test/simulation': {
     rooms: [
       ...PURE,
@@ -155,7 +155,7 @@ export const ROOMS: Readonly<Record<string, RoomRule>> = {
   },
   'scripts/provision': { rooms: [], packages: ['node:'] },
   'test/harness/demo': { rooms: ['test/harness', 'system'], files: ['ctl/drill/checker.ts'], packages: ['node:'] },
-  // It needs `diagnostics` to read the answers of `status` and the journals that it judges.
+  // The chaos tests need `diagnostics` to read the answers of `status` and the journals, which they check.
   'test/chaos': {
     rooms: [...PURE, 'diagnostics', 'test/harness', 'test/simulation', 'system', 'fence'],
     packages: ['node:', 'yaml'],
@@ -186,7 +186,7 @@ export interface Violation {
   readonly because: string
 }
 
-/** @returns the room of a file given relative to the root, longest name first; `null`: none of the rooms */
+/** Returns the innermost room that contains a file, or `null` if none does. The path is relative to the repository's root. */
 export function roomOf(file: string): string | null {
   const names = Object.keys(ROOMS).filter((name) => file.startsWith(`${name}/`))
   return names.sort((a, b) => b.length - a.length)[0] ?? null
@@ -235,7 +235,7 @@ function refusal(file: string, room: string, rule: RoomRule, specifier: string):
   return `${room}/ may not import from ${target ?? 'outside the rooms'}/`
 }
 
-/** Import and export lines, dynamic imports included. Comments with an import in them would count; write none. */
+/** Lists what a source imports or re-exports, including dynamic imports. An import statement inside a comment would be listed too. */
 function importsOf(source: string): readonly { line: number; specifier: string }[] {
   const pattern =
     /^\s*(?:import|export)\b[^'"`;]*?from\s*['"]([^'"]+)['"]|^\s*import\s*['"]([^'"]+)['"]|\b(?:import|require)\(\s*['"]([^'"]+)['"]/gm

@@ -1,6 +1,6 @@
 const TITLE = /(?:\b(?:test|told|story)\(\s*|\btitle:\s*)(['"`])((?:\\.|(?!\1).)*)\1/gs
 
-/** @returns the titles of the tests in one file, also those of cases that a loop makes tests of */
+/** @returns the titles of the tests in one file, including those from a table of cases that a loop turns into tests */
 export function testTitles(source: string): readonly string[] {
   return [...source.matchAll(TITLE)].map((match) => match[2] ?? '')
 }
@@ -43,7 +43,7 @@ export function citedFiles(source: string): readonly string[] {
   return comments.flatMap((comment) => [...comment.matchAll(FILE_NAME)].map(([, name = '']) => name))
 }
 
-/** Pages that a bare number at the head of a title means in the tests of a folder. */
+/** Maps a folder to the spec pages that its tests mean when a title begins with a section number. */
 const HOME: Readonly<Record<string, readonly string[]>> = {
   'src/api/': ['rest-api'],
   'src/config/': ['configuration'],
@@ -52,7 +52,10 @@ const HOME: Readonly<Record<string, readonly string[]>> = {
   'src/dcs/': ['dcs', 'stores'],
 }
 
-/** @returns the numbers at the head of a title, and the pages of which one has them; `null` where they mean no page */
+/**
+ * @returns the section numbers with which a test title begins, and the spec pages that may have those sections, or `null` if the title cites no spec
+ * page
+ */
 export function citedByTitle(
   file: string,
   title: string,
@@ -76,7 +79,7 @@ function expanded(numbers: string): readonly string[] {
   return sections
 }
 
-/** What comes after `from` up to `to` in one chapter. */
+/** Expands a range of sections of one chapter, without its start: `1.3` to `1.5` gives `1.4` and `1.5`. */
 function between(from: string, to: string): readonly string[] {
   const [chapter, first] = from.split('.').map(Number)
   const [same, last] = to.split('.').map(Number)

@@ -107,7 +107,7 @@ const lowLevelBackup: Runbook = {
       restore_command: site.restoreCommand,
       recovery_target_name: 'thirty',
       recovery_target_action: 'promote',
-      // A copy of any synchronous primary would wait for that primary's standby.
+      // The copy inherits this setting from a synchronous primary, and its commits would wait for a standby that never connects to it.
       synchronous_standby_names: '',
     })
     const copy = await site.startCopy(primary, folder)

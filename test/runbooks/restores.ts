@@ -15,7 +15,8 @@ export interface SlowRestore {
 export async function prepareSlowRestore(site: Site, primary: Member): Promise<SlowRestore> {
   const [backup, gate] = [site.path('backup'), site.path('archive-answers')]
   await site.baseBackup(primary, backup)
-  // Recovery reads ahead. With fewer rows it would ask for the slow segment before it has opened for reads.
+  // Recovery reads ahead. With fewer rows before the segment at which restore_command hangs, the server would ask for that segment before it accepts
+  // read-only connections.
   await commit(primary, 1, 500)
   await archiveWal(primary)
   await commit(primary, 501, 1000)
@@ -43,7 +44,7 @@ export async function prepareSlowRestore(site: Site, primary: Member): Promise<S
   }
 }
 
-/** Restores while the member's agent is running and paused. */
+/** Restores a backup while the member's agent keeps running, with the cluster in maintenance mode. */
 async function restoreWhilePaused(
   site: Site,
   { primary, standby }: Roles,

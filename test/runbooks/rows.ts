@@ -46,7 +46,7 @@ export async function commit(on: Database, first: number, last = first): Promise
   await sql(on, `INSERT INTO orders SELECT generate_series(${first}, ${last})`)
 }
 
-/** The table has the IDs from 1 to `last`, and no others. They are unique, so three numbers prove that. */
+/** Asserts that the table has the IDs from 1 to `last`, and no others. IDs are unique, so their count, minimum and maximum prove that. */
 export async function assertRows(on: Database, last: number, table = 'orders'): Promise<void> {
   const found = await sql(on, `SELECT count(*)::int, min(id), max(id) FROM ${table}`)
   const message = `${on.name} should have the rows 1 to ${last} in ${table}, but has ${JSON.stringify(found)}`

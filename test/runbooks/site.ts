@@ -1,5 +1,5 @@
-// What a DBA can do to a cluster of two members. Nothing here tells a runbook which agent runs: requests go to the REST API
-// that both have, and everything else is done with PostgreSQL's own programs.
+// What a DBA can do to a cluster of two members. A runbook works with Patroni and Matriarch alike: requests go to the REST API that both have, and
+// everything else is done with PostgreSQL's own programs.
 import assert from 'node:assert/strict'
 import { appendFileSync, existsSync, readFileSync } from 'node:fs'
 import { join, resolve } from 'node:path'
@@ -166,7 +166,10 @@ export class Site {
       await this.deleteKey(key)
   }
 
-  /** A DBA is slower than a test. This gives the agent at least two whole cycles in which it could interfere. */
+  /**
+   * Waits for at least two whole cycles of the agent. It then has the same chance to interfere as between the commands of a DBA, who is slower than a
+   * test.
+   */
   async letAgentAct(member: Member): Promise<void> {
     const reads = new Set<number>()
     await eventually(`the agent of ${member.name} has read the DCS three more times`, async () => {

@@ -16,8 +16,8 @@ export interface Attacker {
 }
 
 /**
- * Starts this program once more as an attacker, at the lowest priority: a real one would not use the processors of the
- * host, or not more than its share.
+ * Starts this program once more as an attacker, at the lowest CPU priority. A real attacker would run on another machine, or get no more than its
+ * share of this one's processors.
  * @param uid the unprivileged user that it runs as, or `null` if this process is unprivileged
  */
 export function startAttacker(

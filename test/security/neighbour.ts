@@ -51,7 +51,7 @@ export async function attackHost(
   }
 }
 
-/** Puts something of ours where the agent may expect something of its own. */
+/** Creates a file, pipe, link or folder that the attacker owns, at a path where the agent may expect a file of its own. */
 function plant(path: string, { dataDirs, lookInto }: Neighbourhood, rng: Rng): void {
   attempt(() => rmSync(path, { recursive: true, force: true }))
   const kind = rng.pick(['file', 'file', 'file', 'fifo', 'link', 'folder'])
@@ -65,7 +65,7 @@ function plant(path: string, { dataDirs, lookInto }: Neighbourhood, rng: Rng): v
   chmodSync(path, rng.pick([0o666, 0o644, 0o600, 0o777]))
 }
 
-/** Text and bytes that the agent or the guard would act upon if they believed them. */
+/** Returns content for a planted file, on which the agent or the lease guard would act if they trusted the file. */
 function orderFor(dataDir: string, rng: Rng): Buffer {
   const lease = Buffer.alloc(56)
   for (let at = 0; at < lease.length; at += 8) lease.writeBigUInt64LE(BigInt(rng.int(0, 2 ** 40)), at)
@@ -114,7 +114,7 @@ function readableFiles(folder: string, depth: number): readonly string[] {
   }
 }
 
-/** Passwords are short, and so are the files that hold them. */
+/** The search for secrets reads at most this much of a file, because files that hold passwords are short. */
 const READ_BYTES = 256 * 1024
 
 function beginningOf(path: string): string {
@@ -141,7 +141,7 @@ function exists(path: string): boolean {
   }
 }
 
-/** Most of what an attacker tries is refused. */
+/** Runs `act` and ignores its errors, because most of what an attacker tries is refused. */
 function attempt(act: () => void): void {
   try {
     act()

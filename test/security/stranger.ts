@@ -9,11 +9,13 @@ export interface Targets {
 
 interface Attack {
   readonly name: string
-  /** Runs until `signal` aborts, or shorter. */
+  /** Runs until `signal` aborts, or ends sooner by itself. */
   readonly run: (port: number, rng: Rng, signal: AbortSignal, tell: (breach: string) => void) => Promise<void>
 }
 
-/** This differs from the balancers' address, because a server may tell clients apart by their addresses. */
+/**
+ * The attacker's source address. It differs from that of the simulated load balancers, because a server may tell clients apart by their addresses.
+ */
 const OWN_ADDRESS = '127.0.0.66'
 
 const READS = ['/', '/patroni', '/cluster', '/history', '/config', '/metrics', '/openapi.yaml', '/journal', '/liveness']
@@ -95,7 +97,7 @@ const FALSE_PROOFS = [
 /** The longest duration of one attack, so that each gets its turn. */
 const TURN_MS = 4000
 
-/** Attacks the REST servers in turn, some ways at once, until `signal` aborts. */
+/** Runs three random attacks at a time against the members' REST servers, until `signal` aborts. */
 export async function attackNetwork(
   { ports }: Targets,
   rng: Rng,

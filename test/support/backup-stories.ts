@@ -22,7 +22,7 @@ export interface ToolSetup {
   readonly section: ConfigDocument
   /** The environment that points a member's tool to the repository, which is `repository` in the folder of the cluster. */
   readonly env: (memberFolder: string) => Readonly<Record<string, string>>
-  /** Makes the members archive, before they start. The archive refuses at first. */
+  /** Configures the members to archive, before they start. The archive must refuse WAL at first. */
   readonly share: (cluster: Cluster) => void
   /** Makes the archive accept WAL, unless the agent does that itself. */
   readonly open?: (cluster: Cluster) => void
@@ -32,9 +32,9 @@ export interface ToolSetup {
 
 let setup: ToolSetup
 let cluster: Cluster
-/** A time between the first row and the second. */
+/** A time between the inserts of the first and the second test row, which serves as a recovery target. */
 let moment = ''
-/** A time after the second row, on the timeline that the restore abandons. */
+/** A time after the insert of the second test row, on the timeline that the test's point-in-time restore abandons. */
 let abandoned = ''
 
 /**
@@ -92,7 +92,7 @@ function making(): void {
     await until('it is good', LIMIT_MS, async () => /\| full .*\| good, /.test(await shown()))
     await until('all is well', LIMIT_MS, async () => !(await matriarchctl('n1', 'list')).stdout.includes('Problem'))
     assert.match(await metrics(leader), /^matriarch_full_backup_age_seconds\{.*\} \d+$/m)
-    // The scheduled test restore may have been the successful one, so the requested one may still run.
+    // The good result may have come from the scheduled restore test, so the one that was requested above may still be running.
     const folder = `${cluster.member('n2').dataDir}.restore-test`
     await until('nothing is left of it', LIMIT_MS, async () => !existsSync(folder))
   })
@@ -191,7 +191,7 @@ function refusing(): void {
 
   told('a copy does not replay into a tablespace of the cluster that is newer than the backup', async () => {
     const leader = cluster.member('n2')
-    // On one machine both members would use the same folder.
+    // n1 is stopped first, because on one machine both members would use the same folder for the new tablespace.
     await cluster.member('n1').stop(LIMIT_MS)
     const folder = join(leader.folder, 'more')
     mkdirSync(folder)

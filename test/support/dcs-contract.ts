@@ -10,24 +10,24 @@ import type { Budget, Clock } from '../../src/ports/clock.ts'
 import type { Dcs, StoreEvent, StoreOutcome } from '../../src/ports/dcs.ts'
 import type { RevocableLock } from '../../src/ports/peer-lease.ts'
 
-/** What a suite needs of an adapter: fresh trees, members in them, and their clock. */
+/** What the contract tests need from a DCS adapter: connections of members to fresh trees (the keys of one cluster), and their clock. */
 export interface StoreUnderTest {
   readonly clock: Clock
   /** Connects a member to the tree of that name. The same name means the same tree. The suite closes the connection. */
   readonly open: (tree: string, member: string, ttlMs: number) => Promise<Dcs & RevocableLock>
   /** Lets this much time pass for the DCS and the members. */
   readonly pass: (ms: number) => Promise<void>
-  /** The TTL for the rules about expiry. It should be short, because they wait for it. */
+  /** The TTL for the tests about expiry. It should be short, because they wait for it. */
   readonly ttlMs: number
-  /** The rules that this DCS cannot keep, by title, each with the reason. */
+  /** Maps the title of each test that this DCS cannot pass to the reason. */
   readonly exceptions?: Readonly<Record<string, string>>
 }
 
-/** The TTL for rules that renew nothing. Their keys must not expire on a slow machine. */
+/** The TTL for tests that renew no lease. It is long, because their keys must not expire on a slow machine. */
 export const LASTING_TTL_MS = 30_000
 
 /**
- * Declares the tests that every DCS adapter must pass (spec dcs.md 1). Each rule uses a tree of its own.
+ * Declares the tests that every DCS adapter must pass (spec dcs.md 1). Each test uses the keys of a cluster of its own.
  * @param name the name of the adapter, for the titles
  */
 export function storeContract(name: string, make: () => Promise<StoreUnderTest>): void {
@@ -145,7 +145,10 @@ async function acquireOnce(w: World): Promise<void> {
   assert.equal((await viewOf(b, w.budget())).leader?.name, 'a')
 }
 
-/** Runs many rounds, because a watch often reports the winner before the refusal arrives. */
+/**
+ * Two members race to write a key, and the loser must see the winner's write as soon as it is refused. It takes many rounds to catch a stale view,
+ * because a watch often reports the winner before the refusal arrives anyway.
+ */
 async function loserSeesWinner(w: World): Promise<void> {
   const members = [await w.member('a'), await w.member('b')] as const
   let sync = null as Version | null
@@ -223,7 +226,7 @@ async function acquireByOldRecord(w: World): Promise<void> {
   value(await b.writeFailsafe({ b: 'http://b' }, w.budget()))
   value(await b.release(w.budget()))
   assert.equal((await a.acquire(w.budget(), { failsafe: first })).kind, 'refused', 'it is another one')
-  // One key may be seen before the other.
+  // Member a waits for both changes, because it may see the new failsafe key and the released leader key at different times.
   const isOver = ({ failsafe, leader }: ClusterView): boolean => failsafe?.version !== first && leader === null
   await eventually(w, a, 'a sees the other record, and that nobody leads', isOver)
   value(await a.acquire(w.budget(), { failsafe: (await viewOf(a, w.budget())).failsafe?.version ?? null }))

@@ -10,14 +10,16 @@ import { until } from '../harness/wait.ts'
 const LIMIT_MS = 120_000
 
 export interface RunningDrill {
-  /** Waits for a line of its progress. */
+  /** Waits until the drill's progress output matches. */
   says(words: RegExp): Promise<void>
   /** Signals its whole process group, as a terminal does. */
   pressCtrlC(): void
   ended(): Promise<{ readonly code: number | null; readonly report: Report }>
 }
 
-/** Starts `matriarchctl drill --json` with the configuration of a member. Its outputs must have no password. */
+/**
+ * Starts `matriarchctl drill --json` with the configuration of a member. `ended` asserts that its output does not contain the superuser's password.
+ */
 export function startDrill(cluster: Cluster, on: Member, args: readonly string[]): RunningDrill {
   const user = serverUser()
   const child = spawn(cluster.programs.ctl, ['-c', on.configFile, 'drill', '--force', '--json', ...args], {

@@ -73,7 +73,7 @@ export class FakeEtcd {
     return this.calls.filter((call) => call.path.endsWith(path))
   }
 
-  /** Erases all data, as when the cluster is replaced or restored from a backup. */
+  /** Erases all data, as when the etcd cluster is replaced or restored from a backup. */
   wipe(past: { readonly clusterId?: string; readonly revision: number; readonly term: number }): void {
     this.#history.splice(0)
     this.state.keys.clear()

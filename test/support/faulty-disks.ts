@@ -20,7 +20,7 @@ import { join } from 'node:path'
 export type Image = readonly (readonly [path: string, kind: Kind, text: string])[]
 type Kind = 'directory' | 'file' | 'link'
 type Entry = { readonly name: string; readonly inode: number; readonly kind: Kind; readonly target: string }
-/** What a disk has written although it was not synced. */
+/** What survives a power loss although it was not synced: nothing, only directory entries, or everything. */
 type Luck = 'nothing' | 'names' | 'all'
 
 /** These calls run synchronously, because on a busy machine the thread pool would take most of the time. */
@@ -85,7 +85,10 @@ export class FaultyDisks {
     rmSync(this.#root, { recursive: true })
   }
 
-  /** Lists the states that a power loss may leave now: all disks with the same luck, or one disk with the opposite of the others. */
+  /**
+   * Lists the states that a power loss may leave now: each `Luck` on all disks alike, and each case in which one disk keeps all unsynced data and the
+   * others none, or the reverse.
+   */
   afterPowerLoss(): readonly Image[] {
     const disks = readdirSync(this.#root)
     const of = (luck: Luck): Image[] =>

@@ -8,7 +8,7 @@ import { withLogs } from './story.ts'
 
 export const LIMIT_MS = 100_000
 
-/** Starts the formation, and creates the distributed table that the clients write to. */
+/** Starts the Citus formation, and creates the distributed table that the clients write to. */
 export async function open(formation: Formation): Promise<void> {
   try {
     await formation.bootstrap(LIMIT_MS)

@@ -1,4 +1,4 @@
-// Which of the manual's tasks a cluster goes through in test/installation/long/life.test.ts, and in which order. Pure.
+// Chooses which of the manual's tasks a cluster goes through in test/installation/long/life.test.ts, and in which order. It does no I/O.
 import { Rng } from '../simulation/engine/random.ts'
 
 export const TASKS = [
@@ -12,7 +12,7 @@ export const TASKS = [
   'swap',
   'lost-site',
 ] as const
-/** The last two steps come between the tasks, and do not count as tasks. */
+/** A plan consists of tasks from the manual, and of two more kinds of step that come between tasks: `second-site` and `failover`. */
 const STEPS = [...TASKS, 'second-site', 'failover'] as const
 export type Step = (typeof STEPS)[number]
 
@@ -28,7 +28,7 @@ function obstacle(before: readonly Step[], step: Step): string | null {
   if (WITH_TWO_SITES.includes(step) && !hasSecondSite) return 'it needs second-site before it'
   if (step === 'second-site' && hasSecondSite) return 'there is a second site already'
   if (step.startsWith('upgrade') && before.includes('upgrade')) return 'the lab has no later version'
-  // other-site.yml names the first servers of the first site.
+  // At most two hosts are replaced, because other-site.yml, the second site's file, names only the original servers of the first site.
   if (step === 'replace-host' && count(before, step) === 2) return 'one of the first servers has to stay'
   if (step === 'add-host' && before.includes(step)) return 'a fifth server would only cost time'
   return null

@@ -43,7 +43,7 @@ export async function history(cluster: Cluster): Promise<readonly (readonly unkn
   return JSON.parse((await cluster.store.get(cluster.key('history'))) ?? '[]') as readonly (readonly unknown[])[]
 }
 
-/** A report has no timeline if PostgreSQL was slow to answer the agent. */
+/** Returns the timeline that a member reports. It polls, because the report has no timeline if PostgreSQL was slow to answer the agent. */
 export function timeline(member: Member): Promise<number> {
   return until(`${member.name} reports its timeline`, 20_000, async () => (await member.report())?.timeline)
 }

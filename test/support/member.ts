@@ -23,9 +23,9 @@ export interface MemberChanges {
   readonly bootstrap?: Partial<BootstrapConfig>
   readonly dynamic?: JsonObject
   readonly divergedWal?: Partial<Config['divergedWal']>
-  /** What its agent has last read in the DCS. */
+  /** The DCS state that the member's agent is to have read last. */
   readonly view?: ClusterView
-  /** Reuses the data directory and port of that member, as its next agent would. */
+  /** The new member reuses the data directory and port of this earlier one, as a restarted agent would. */
   readonly at?: TestMember
 }
 

@@ -42,7 +42,11 @@ export async function unnoticed(
   }
 }
 
-/** Starts the agents, the primary's first. @param steps `quorum` is the step that gives a Raft group its majority beforehand */
+/**
+ * Starts the agents, the primary's first.
+ * @param steps names steps of the runbook. `start` starts an agent. `quorum`, if given, runs on the replicas beforehand, to give the Raft group its
+ * majority
+ */
 export async function startInOrder(
   cluster: Cluster,
   runbook: Runbook,

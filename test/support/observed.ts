@@ -7,7 +7,7 @@ export const PATIENCE_MS = 120_000
 /** Observers read the DCS once a second, and a busy machine adds to that. */
 const LATE_SECONDS = 5
 const PAUSE_MS = 1500
-/** This is long enough that Patroni's delay in noticing a crash exceeds that of the observers. */
+/** Patroni's `loop_wait` in the crash test. It is long, so that Patroni notices the crash clearly later than the observers do. */
 const LOOP_WAIT = 10
 
 export interface ObservedCluster {
@@ -102,7 +102,10 @@ export async function throughSwitchover(cluster: ObservedCluster): Promise<void>
   assert.deepEqual([change.to, change.cause, change.detected_sooner_seconds], [candidate, 'requested', null])
 }
 
-/** @returns a line with the figures */
+/**
+ * Kills the primary's postmaster, and checks the cause and the head start that the observers report.
+ * @returns a line with the measured and the reported seconds
+ */
 export async function throughCrash(cluster: ObservedCluster): Promise<string> {
   const leader = await cluster.healthy()
   await heard(cluster, leader)
@@ -125,7 +128,10 @@ export async function throughCrash(cluster: ObservedCluster): Promise<string> {
   return figures
 }
 
-/** @returns a line with the figures */
+/**
+ * Takes the primary's host down, and checks the cause and the head start that the observers report.
+ * @returns a line with the measured and the reported seconds
+ */
 export async function throughLostHost(cluster: ObservedCluster): Promise<string> {
   const leader = await cluster.healthy()
   await heard(cluster, leader)

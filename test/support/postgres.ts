@@ -37,7 +37,10 @@ export interface TestCluster {
   readonly binDir: string
   /** Appends to postgresql.conf. */
   configure(lines: string): Promise<void>
-  /** Starts it by pg_ctl: a server that the code under test did not start. @param options for the server's command line */
+  /**
+   * Starts the server with pg_ctl, so that the code under test finds a server that it did not start.
+   * @param options for the server's command line
+   */
   start(options?: string): Promise<void>
   /** Runs SQL by psql over the socket, as superuser `postgres`. @returns the output, unaligned, without headers */
   sql(text: string): Promise<string>
@@ -60,7 +63,10 @@ listen_addresses = '127.0.0.1'
 log_line_prefix = '%m [%p] '
 `
 
-/** initdb takes a second; one result per version and user is kept and copied. Copies share their system identifier. */
+/**
+ * Returns a data directory to copy, because initdb takes a second. One is kept for each version and user, so all its copies share a system
+ * identifier.
+ */
 async function template(binDir: string): Promise<string> {
   const { stdout } = await exec(join(binDir, 'postgres'), ['--version'])
   const version = /\) (\S+)/.exec(stdout)?.[1] ?? 'unknown'

@@ -16,7 +16,10 @@ export function budget(ms: number): Budget {
   return { deadline: later(systemClock.now(), ms), signal: AbortSignal.timeout(ms) }
 }
 
-/** Lets a store that cannot start try until its log names the reason, however busy the machine is. */
+/**
+ * Starts a DCS adapter that is expected to fail, and aborts the start once its log matches `reason`. Unlike a short timeout, that works on a busy
+ * machine too.
+ */
 export async function startUntilLogged<Outcome>(
   { store, log }: { readonly store: { start(signal: AbortSignal): Promise<Outcome> }; readonly log: LogBook },
   reason: RegExp,

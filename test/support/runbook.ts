@@ -13,8 +13,8 @@ const SERVICE = /^systemctl (start|stop) (matriarch|patroni)\n$/
 const FILE = /\/etc\/(matriarch\/)?patroni\.yml/g
 
 /**
- * Runs the commands of a page on a cluster of the harness. The page's cluster name and configuration file become the member's,
- * all runs as the servers' user, and the harness stands in for systemd.
+ * Runs the commands from a page of the manual on a test cluster. The cluster name and the configuration file in those commands are replaced with the
+ * member's. They run as the servers' user, and the harness stands in for systemd.
  */
 export class Runbook {
   readonly #cluster: Cluster

@@ -37,7 +37,7 @@ export function recordedLog(): Recorded {
   }
 }
 
-/** The part of a configuration that starting and stopping read. */
+/** Returns a configuration with only the settings that are needed to start and stop a server. */
 export function configFor(cluster: TestCluster, changes: Partial<Config['postgresql']> = {}): Config {
   const nobody = { username: 'postgres', password: null, options: {} }
   const postgresql = {
@@ -71,7 +71,7 @@ export function configFor(cluster: TestCluster, changes: Partial<Config['postgre
   } as unknown as Config
 }
 
-/** Leaves the files of the test cluster as they are. */
+/** Returns a `ServerFiles` stub that leaves the configuration files of the test cluster as they are. */
 function filesOf(cluster: TestCluster): ServerFiles {
   const listening = {
     listenAddresses: '127.0.0.1',
@@ -91,7 +91,7 @@ function filesOf(cluster: TestCluster): ServerFiles {
   }
 }
 
-/** An agent's server without its configuration. */
+/** The parts of an agent that start, stop and watch PostgreSQL, without the part that writes its configuration. */
 export interface TestServer extends LifecycleParts {
   readonly postgres: WatchedServer
   readonly lifecycle: Lifecycle
@@ -99,7 +99,7 @@ export interface TestServer extends LifecycleParts {
   readonly close: () => void
 }
 
-/** Several may be made for one cluster, to play successive agents. */
+/** Creates a `TestServer`. A test may create several for one cluster, to simulate successive agents. */
 export function serverOf(cluster: TestCluster, changes: Partial<Config['postgresql']> = {}): TestServer {
   const config = configFor(cluster, changes)
   const log = recordedLog()

@@ -28,7 +28,7 @@ interface Options extends Partial<ClusterOptions> {
   readonly begin?: (cluster: Cluster) => Promise<unknown>
 }
 
-/** A cluster whose members are run by Patroni or by us. */
+/** A cluster in which each member is run by either Patroni or Matriarch. */
 export class SideBySide {
   readonly cluster: Cluster
   readonly patroni: Patroni
@@ -38,7 +38,7 @@ export class SideBySide {
     this.patroni = new Patroni(cluster, version)
   }
 
-  /** @param kinds a letter for each member, as in `mpm`; the first one becomes the primary */
+  /** @param kinds a letter for each member, `m` for Matriarch or `p` for Patroni, as in `mpm`. The first member becomes the primary */
   static async start(kinds: string, options: Options = {}): Promise<SideBySide> {
     const cluster = await Cluster.create({
       checkout: process.cwd(),
@@ -54,7 +54,7 @@ export class SideBySide {
       both.#assign(kinds)
       for (const { config } of cluster.members) {
         const consul = config['consul'] as { readonly host: string } | undefined
-        // Patroni takes one address.
+        // Patroni accepts only one Consul address.
         if (consul) config['consul'] = { host: consul.host.split(',')[0] }
       }
       await (options.begin?.(cluster) ?? cluster.bootstrap(HEAL_MS))
@@ -72,10 +72,10 @@ export class SideBySide {
     }
   }
 
-  /** Exchanges agents until the members are of these kinds. The first letter is for the leader. */
+  /** Replaces agents until the members match `kinds`, which has `m` for Matriarch or `p` for Patroni for each member, the leader first. */
   async become(kinds: string): Promise<{ readonly leader: Member; readonly replicas: readonly Member[] }> {
     await this.cluster.revive()
-    // A switchover is quicker than two exchanges.
+    // If exactly one member has the agent that the leader should have, a switchover to it is quicker than replacing two agents.
     const fitting = this.cluster.members.filter((member) => this.patroni.kindOf(member) === KINDS[kinds[0] ?? ''])
     if (fitting[0] && fitting.length === 1) await this.switchTo(fitting[0])
     const leader = await this.cluster.healthy(HEAL_MS)
@@ -208,7 +208,7 @@ export class SideBySide {
   }
 
   /**
-   * Something happens to the leader while clients write; another member comes in its place, and the old one follows it.
+   * Runs `happens` while clients write, and asserts that another member takes over and that the old leader becomes its replica.
    * @param windowMs rows that are younger than this at the event may be lost
    * @returns the new leader
    */

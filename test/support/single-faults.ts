@@ -12,7 +12,7 @@ const POLL_MS = 500
 export interface Screen {
   readonly exit: number | null
   readonly text: string
-  /** The top-level items of TO DO, each in one line with its remedy and its consequences. */
+  /** The top-level items in the TO DO section of `matriarchctl status`, each in one line with its remedy and its consequences. */
   readonly items: readonly string[]
   /** The command of the first item, as printed. */
   readonly command: string
@@ -26,7 +26,10 @@ export async function readStatus(cluster: Cluster): Promise<Screen> {
   return { exit: code, text: stdout, items: items.map((item) => item.replace(/\s+/g, ' ')), command }
 }
 
-/** Waits until the first item matches, and requires that this screen has few others. */
+/**
+ * Waits until the first TO DO item of `matriarchctl status` matches. Asserts that there are at most `MOST_ITEMS` items, and that the exit code is not
+ * 0.
+ */
 export async function namesFirst(cluster: Cluster, first: RegExp, verdict = /./): Promise<Screen> {
   const screen = await until(`the first item matches ${first}`, FAULT_MS, async () => {
     await sleep(POLL_MS)
@@ -49,7 +52,7 @@ export async function healed(cluster: Cluster): Promise<readonly [Member, Member
   })
   const leader = await cluster.healthy(FAULT_MS)
   await until('a commit succeeds', FAULT_MS, () => leader.sql('SELECT txid_current()'))
-  // `status` asks the first member, so faults should go to the last.
+  // The replicas are returned last first. Tests break the first returned replica, and `status` needs the cluster's first member to answer.
   const [replica, ...others] = cluster.members.filter((one) => one !== leader && one.isRunning).toReversed()
   assert.ok(replica)
   return [leader, replica, ...others]

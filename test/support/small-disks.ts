@@ -81,7 +81,7 @@ export function freeMb({ dataDir }: Member): number {
 }
 
 export const STEP_MB = 4
-/** Each session lasts until its server stops. */
+/** The session that `writeStep` reuses on each member, until that server stops. */
 const sessions = new WeakMap<Member, Session>()
 
 /** Commits `STEP_MB` of WAL that takes no room in tables. @throws if the commit fails */

@@ -2,9 +2,9 @@ import { test } from 'node:test'
 import type { Cluster } from '../harness/cluster.ts'
 import { cancellable } from '../harness/wait.ts'
 
-/** A case that hangs is a failure like any other. */
+/** The default time limit of a test, after which it fails. */
 const LIMIT_MS = 150_000
-/** How long the next case waits for one that is over its limit to stop. */
+/** How long a test that is over its time limit gets to stop, before the next test begins. */
 const STOP_MS = 30_000
 const LOG_LINES = 25
 
@@ -16,7 +16,8 @@ export function story(
   limitMs = LIMIT_MS,
 ): void {
   test(title, { timeout: limitMs + STOP_MS }, async () => {
-    // The test's own signal would also abort when the case passes, but a writer that the case started may serve the next one.
+    // This signal aborts only at the time limit. The signal of node:test would also abort when the test passes, and would stop a writer that the next
+    // test still uses.
     const late = new AbortController()
     const timer = setTimeout(() => late.abort(`the case took more than ${limitMs / 1000} s`), limitMs).unref()
     try {

@@ -1,4 +1,5 @@
-// MATRIARCH_WINDOW_ROUNDS sets the number of changes of primary and of restored moments, MATRIARCH_WINDOW_SEED their kinds.
+// Changes the primary repeatedly while clients write, and then checks the recovery window by restoring to moments in it. MATRIARCH_WINDOW_ROUNDS sets
+// the number of changes and of random moments, and MATRIARCH_WINDOW_SEED seeds the random choices.
 import assert from 'node:assert/strict'
 import { existsSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
@@ -16,7 +17,10 @@ import { withoutWalG } from './wal-g.ts'
 
 const ROUNDS = Number(process.env['MATRIARCH_WINDOW_ROUNDS'] ?? 4)
 const SEED = Number(process.env['MATRIARCH_WINDOW_SEED'] ?? 1)
-/** `gap`: the standbys have recycled the backlog of a primary that never returns. */
+/**
+ * The ways in which the primary changes. With `gap` it is lost with unarchived WAL that the standbys have already recycled, which leaves a gap in the
+ * archive.
+ */
 const KINDS = ['lost', 'gap', 'switchover', 'crash', 'lost', 'switchover', 'crash'] as const
 const FAILS_AT_RANDOM = '[ "$(od -An -N1 -tu1 /dev/urandom)" -ge 26 ]'
 const BALLAST = "SELECT pg_logical_emit_message(true, 'ballast', repeat('x', 1000000))"
@@ -180,13 +184,13 @@ async function prove(site: BackupSite): Promise<void> {
 
   const ledger = new Set((await primary.sql(LEDGER)).map(({ seq }) => seq))
   const inside = momentsIn(window, sinceMs, endMs)
-  // The last change can leave a gap, which a backup ends only after the writer has stopped.
+  // The last change of primary can leave a gap that a backup closes only after the writer has stopped. So the open interval may begin after `endMs`.
   const edges = window.intervals
     .flatMap(({ fromMs, untilMs }) => [fromMs, untilMs ?? Math.max(fromMs, endMs)])
     .filter((ms) => ms >= sinceMs)
   const moments = [...Array.from({ length: ROUNDS }, () => inside(campaign.random())), ...edges]
   for (const atMs of moments) await campaign.restores(atMs, ledger)
-  // The new primary may have closed a gap meanwhile, with the last segments of the backlog.
+  // The window is read again, because the new primary may have closed a gap meanwhile by archiving the last segments that the old one had not.
   const { gaps } = await site.windowWhen('the window is open', ({ intervals }) => !!intervals.at(-1)?.isOpen)
   assert.ok(gaps.length >= campaign.gaps)
   const outside = gaps.flatMap(({ fromMs, untilMs }) => {

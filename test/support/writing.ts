@@ -16,7 +16,7 @@ export interface Written<T> {
   readonly since: number
 }
 
-/** Lets a writer write, does something, waits until it is `over` and a little longer, and stops the writer. */
+/** Starts a writing client, runs `happens`, waits for `over` and a little longer, and then stops the client. */
 export async function whileWriting<T>(
   cluster: Cluster,
   happens: () => Promise<T>,

@@ -43,13 +43,14 @@ export async function fill({ cluster }: UpgradeScene): Promise<void> {
     SELECT cron.schedule('1 seconds', 'INSERT INTO ticks DEFAULT VALUES');
     UPDATE cron.job SET nodename = current_setting('unix_socket_directories')`,
   )
-  // 17.12 gives each column this option, which 18.6 refuses. Without it the tables are as an earlier release has made them.
+  // On 17.12 each column gets the option `pg_attver`, which 18.6 refuses. It is removed, so that the tables are as an earlier minor release would
+  // have made them.
   for (const database of DATABASES)
     await within(leader, database, `UPDATE pg_attribute SET attoptions = NULL WHERE attoptions::text ~ 'pg_attver'`)
   await jobRuns(leader, 17)
 }
 
-/** Waits for a new row of the job, from that version. */
+/** Waits until the pg_cron job has inserted a new row while running under this major version. */
 export async function jobRuns(member: Member, major: number): Promise<void> {
   const last = async (): Promise<unknown> =>
     (await within(member, JOBS, `SELECT max(id) FROM ticks WHERE major = ${major}`))[0]?.['max']

@@ -1,4 +1,7 @@
-/** Definitions that another version, or a dump and a restore, prints differently. None of them is a difference. Needs the role `app`. */
+/**
+ * Definitions that another version, or a dump and a restore, prints differently. The comparison of an upgrade's two clusters must not report any of
+ * them as a difference. The script needs the role `app`.
+ */
 export const VARIETY = `CREATE EXTENSION citext; CREATE SCHEMA sales AUTHORIZATION app; GRANT EXECUTE ON FUNCTION pg_stat_reset TO app;
   CREATE ROLE clerk NOINHERIT CONNECTION LIMIT 5 VALID UNTIL '2100-01-01' IN ROLE pg_monitor; GRANT app TO clerk WITH ADMIN OPTION;
   ALTER ROLE clerk SET search_path = "$user", json, 'Odd One'; ALTER ROLE clerk SET datestyle = iso, dmy;

@@ -12,7 +12,7 @@ export function streamsFrom(standby: Member, { pgPort }: Member): Promise<void> 
   )
 }
 
-/** The archive is empty, so PostgreSQL turns to its source at once. */
+/** Returns a `restore_command` that never finds a file, so that the standby turns to streaming at once. */
 export const restoreFrom = (archive: string): string => `cp '/nonexistent/${archive}/%f' "%p" 2>/dev/null`
 
 /** A step that changes keys of the section `postgresql` in a member's file. */
@@ -29,7 +29,10 @@ async function switchOver(leader: Member, candidate: Member): Promise<void> {
   await streamsFrom(leader, candidate)
 }
 
-/** The delays are short, because a standby that restarts streams only after it has replayed its own WAL. */
+/**
+ * Changes `recovery_conf` step by step. The values of `recovery_min_apply_delay` are short, because a standby that restarts streams only after it has
+ * replayed its own WAL.
+ */
 export const RECOVERY_CONF: Scenario = {
   name: 'recovery-conf',
   async play(scene) {

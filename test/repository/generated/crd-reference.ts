@@ -22,7 +22,7 @@ export function crdReference(): string {
     .join('\n')
 }
 
-/** The CRD of the settings has no schema, because the operator validates them itself. */
+/** Lists the operator's settings from their defaults. Their CRD has no schema to list them from, because the operator validates them itself. */
 function settingsTable(): string {
   const rows = Object.entries(DEFAULT_SETTINGS).map(([name, value]) => [code(name), code(JSON.stringify(value))])
   return table(['Setting', 'Default'], rows)

@@ -6,7 +6,10 @@ import { textAt } from '../../../src/operator/core/fields.ts'
 const SOURCE = 'examples/operator/operator.yaml'
 const MARK = `# Made from ${SOURCE} and the sources: \`npm run generate\`.\n`
 
-/** The CRD of the settings has its own file in the chart, because Zalando's operator needs the defaults in its own definition of that kind. */
+/**
+ * Returns the CRDs as YAML. The Helm chart keeps `OperatorConfiguration` (`settings`) in a separate file, because Zalando's operator has its own CRD
+ * of that kind and needs the defaults in it.
+ */
 export function definitionsFile(part: 'all' | 'settings' | 'others'): string {
   return (
     MARK +

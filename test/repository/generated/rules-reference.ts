@@ -50,7 +50,7 @@ function leadershipRules({ path, text }: Source) {
   return [...rules].map(([, name = '', , prevents = '']) => ({ name, prevents, path }))
 }
 
-/** Each line of the log with which a cycle can end, under the comment that names its situation. */
+/** Reads from the source each log line with which a cycle can end. The comment above a group of lines there names their situation. */
 function cycleResults() {
   const [, texts = ''] = /const TEXTS = \{\n(.*?)\n\} as const/s.exec(readFileSync(MESSAGES, 'utf8')) ?? []
   const found: { readonly situation: string; readonly id: string; readonly line: string }[] = []
@@ -68,7 +68,7 @@ function longestPiece(line: string): string {
   return line.split(/<\w+>/).reduce((longest, piece) => (piece.length > longest.length ? piece : longest))
 }
 
-/** The first two files that contain one of these texts. Two are enough to find the rest. */
+/** Lists the first two files that contain one of these texts. Two are enough as a starting point for a reader of the reference. */
 function places(sources: readonly Source[], ...texts: readonly string[]): string {
   const found = sources
     .filter((source) => texts.some((text) => source.text.includes(text)))

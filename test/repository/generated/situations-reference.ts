@@ -14,7 +14,10 @@ const PRIMARY: Facts = { ...STANDBY, lock: 'renewed', role: 'primary' }
 const EMPTY: Facts = { ...STANDBY, server: 'unusable' }
 const REJOINS: Event = ['restarts as a standby', { ...STANDBY, server: 'busy' }]
 
-/** These stories name only facts. The agent's own function turns them into situations, so the diagram follows the code. */
+/**
+ * The paths through the diagram: each has initial facts, and events that change them. The agent's own function derives the situations from those
+ * facts, so the diagram stays true to the code.
+ */
 const STORIES: readonly (readonly [Facts, ...Event[]])[] = [
   [EMPTY, ['creates a cluster', { server: 'bootstrapping' }], ['takes the lock', PRIMARY]],
   [EMPTY, ['copies the leader', { server: 'busy' }], ['action ends', STANDBY]],
