@@ -137,8 +137,9 @@ function usedTimelines({ memory }: Pick<Ha, 'memory'>, known: Status, own: Timel
  * standby leader may still stream from a member of its own cluster.
  */
 function followedTimeline({ view, settings }: StatusScope, seen: Observation): Timeline | undefined {
-  const { standbyCluster } = settings
-  const receiver = seen.walReceiver?.status === 'streaming' ? seen.walReceiver : null
+  const { standbyCluster, clusterSwap } = settings
+  // A site that a swap has demoted streams its own last timeline from the partner, and a rollback of the swap promotes it from that timeline.
+  const receiver = seen.walReceiver?.status === 'streaming' && !clusterSwap ? seen.walReceiver : null
   if (standbyCluster?.host && receiver?.sender && parsePartnerSite(view.config?.document['partner_site'])) {
     const [sender] = serversOf(receiver.sender)
     const sources = serversOf({ host: standbyCluster.host, port: standbyCluster.port ?? '' })

@@ -79,8 +79,8 @@ test("a partner that was promoted from before this site's last failover keeps th
 })
 
 /** Returns the `status` key of a site whose standby leader has streamed timeline 1 from `source`, and has then become a primary on timeline 2. */
-async function statusAfterPromotion(source: string): Promise<string> {
-  const standby = new Scene().config({ ...PARTNER, standby_cluster: { host: source } }).leader('a')
+async function statusAfterPromotion(source: string, asStandby = {}): Promise<string> {
+  const standby = new Scene().config({ ...PARTNER, standby_cluster: { host: source }, ...asStandby }).leader('a')
   Object.assign(standby.server, { role: 'standby_leader', streams: true })
   const promoted = new Scene().config(PARTNER).primary().leader('a')
   promoted.server.timeline = 2
@@ -118,6 +118,12 @@ test("a site that was once promoted stays down if a later failover of its own ha
 
 test('a site that was demoted and promoted again without having streamed from its partner stays down beside an earlier fork', async () => {
   const s = besideEarlierFork(await statusAfterPromotion('west1,west2'))
+  assert.deepEqual(await problemsAfterCycle(s), [true, 'site_held'])
+})
+
+test('a site that the rollback of a swap has promoted again stays down beside an earlier fork, although it streamed from its partner during the swap', async () => {
+  const swap = { id: '1', role: 'source', phase: 'demoted', peer: 'west' }
+  const s = besideEarlierFork(await statusAfterPromotion('b', { cluster_swap: swap }))
   assert.deepEqual(await problemsAfterCycle(s), [true, 'site_held'])
 })
 
