@@ -192,7 +192,7 @@ const CASES: Readonly<Record<string, readonly [scene: Scene, said: string]>> = {
       members: { n1: null, n2: replica({ replication_state: '' }), n3: replica({ replication_state: '' }) },
       keys: NOBODY,
     },
-    'no-primary: No member has the lock. n2 or n3 can take over by itself now.',
+    'no-primary: No member has the lock. n2 or n3 can take over by itself now, or within ttl if it has just started or reached the DCS again.',
   ],
   'the last leader has stepped down without the store': [
     { members: { n1: replica({}, { store_silent: true }), n3: null }, config: { failsafe_mode: true } },
@@ -220,13 +220,15 @@ describe('the verdict on whether clients can write', () => {
       assert.deepEqual([rule?.name, `${code}: ${sentence}`], [name, said])
     })
 
-  test('with fast failover the verdict says that a member that has just started may need up to ttl to take over', () => {
+  test('in a synchronous mode the verdict allows a member that has just started up to ttl to take over only if fast failover is on', () => {
     const [scene = assert.fail()] = CASES['no member is a primary'] ?? []
-    const { sentence } = stateOf(factsOf({ ...scene, config: { fast_failover: true } })).verdict
-    assert.match(
-      sentence,
-      /can take over by itself now, or within ttl if it has just started or reached the DCS again\.$/,
-    )
+    const sentence = (fast: boolean): string => {
+      const config = { synchronous_mode: true, fast_failover: fast }
+      const keys = { ...scene.keys, sync: { leader: 'n1', sync_standby: 'n2' } }
+      return stateOf(factsOf({ ...scene, keys, config })).verdict.sentence
+    }
+    assert.match(sentence(true), /by itself now, or within ttl if it has just started or reached the DCS again\.$/)
+    assert.match(sentence(false), /by itself now\.$/)
   })
 
   test('the smallest safe fast_failover_timeout is shown only after heartbeats have been observed for ten minutes', () => {

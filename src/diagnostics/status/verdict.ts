@@ -240,10 +240,9 @@ export const VERDICT_RULES: readonly VerdictRule[] = [
           'no-primary',
           `${last ?? 'The last primary'} was shut down cleanly, and no eligible replica has all of its WAL.`,
         )
-      const when =
-        facts.settings.peerLeaseMs === null
-          ? 'now'
-          : 'now, or within ttl if it has just started or reached the DCS again'
+      // A new agent waits for a peer lease to end, and in asynchronous mode for returning members that may have more WAL.
+      const mayWait = facts.settings.peerLeaseMs !== null || syncMode(facts.settings) === 'off'
+      const when = mayWait ? 'now, or within ttl if it has just started or reached the DCS again' : 'now'
       return next.length > 0
         ? say('no-primary', `No member has the lock. ${namesText(next, 'or')} can take over by itself ${when}.`)
         : say('no-primary', 'No member has the lock, and no member may take over: see why below.')

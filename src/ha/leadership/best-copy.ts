@@ -1,13 +1,11 @@
 import { isSyncMember } from '../../cluster/keys/sync-state.ts'
 import { failoverPriority } from '../../cluster/keys/tags.ts'
-import { memberNamed } from '../../cluster/keys/view.ts'
 import { elapsedMs } from '../../cluster/time.ts'
 import { isQuorumActive, isSyncActive } from '../sync/active.ts'
 import { type Ballot, type Comparison, compare, isAhead, standing } from './comparison.ts'
 import { formerLeader, type RaceFacts } from './facts.ts'
 import { barredByFailsafe, isLeftOut } from './failsafe-members.ts'
 import { type KnownMember, otherMembers, withEveryCommit } from './known-members.ts'
-import { lostBytesIfPromoted } from './lost-bytes.ts'
 import type { RaceRule } from './race-rules.ts'
 import { type Considered, info, lookAgain, type Ruling, standBack } from './rule.ts'
 import { siteRanks } from './site-preference.ts'
@@ -43,31 +41,6 @@ export const betterCopyStarts: RaceRule = {
     if (!better) return null
     const because = `${better.name} is about to start and may have more WAL`
     return lookAgain(now, because, info(`${because}: waiting for it, at most ttl`))
-  },
-}
-
-export const othersMayReturn: RaceRule = {
-  name: 'after an outage of all members one that may lack commits gives the others time to appear',
-  // Example: B is lost first, and later leader C and standby A. All keys expire. A and B return, and B reaches the DCS a moment before A.
-  prevents: 'The first member to return takes over with less WAL, because it cannot ask a member that has no key yet.',
-  judge(facts) {
-    const { isFirstVacancy, position, view, settings, name, trust, freeSince, now } = facts
-    const { leader, shutdownLsn } = view.status
-    if (!isFirstVacancy || position === null || isSyncActive(facts)) return null
-    // After a clean shutdown the end of the WAL is known, and `hasShutdownWal` has judged this member by it.
-    if (shutdownLsn !== undefined) return null
-    // The leader publishes its position only once per cycle, so a member that has reached that position may still lack commits.
-    const isLeaderMissing = leader !== undefined && leader.name !== name && !memberNamed(view, leader.name)
-    if (!isLeaderMissing && lostBytesIfPromoted(facts, position) <= 0) return null
-    // In this time an agent that runs has given up a request that hung, and has published its key in its next cycle.
-    const waitedMs = Math.max(elapsedMs(freeSince, now), elapsedMs(trust.listedSince ?? now, now))
-    if (waitedMs >= settings.loopWaitMs + settings.retryTimeoutMs) return null
-    const because = 'a member with more WAL may be starting, and have no key in the DCS yet'
-    return lookAgain(
-      now,
-      because,
-      info(`Not taking the lock yet: ${because}. Waiting, at most loop_wait + retry_timeout`),
-    )
   },
 }
 

@@ -1,4 +1,4 @@
-import { bestCopy, betterCopyStarts, othersMayReturn } from './best-copy.ts'
+import { bestCopy, betterCopyStarts } from './best-copy.ts'
 import { catchUpFirst } from './catch-up.ts'
 import type { OwnFacts, RaceFacts } from './facts.ts'
 import { fitGoFirst } from './head-start.ts'
@@ -24,6 +24,7 @@ import {
   oldLeaderComesLast,
   orGivesRequestBack,
 } from './request-rules.ts'
+import { othersMayReturn } from './returning-members.ts'
 import { decide, type Verdict } from './rule.ts'
 import { hasShutdownWal } from './shutdown-wal.ts'
 import { slotsGoFirst } from './slot-rules.ts'

@@ -5,6 +5,7 @@ import type { RaceFacts } from './facts.ts'
 import { otherMembers, withEveryCommit } from './known-members.ts'
 import { inability } from './member-rules.ts'
 import type { RaceRule } from './race-rules.ts'
+import { returnWaitMs } from './returning-members.ts'
 import { info, type Ruling } from './rule.ts'
 import { siteAdvantage, siteRanks } from './site-preference.ts'
 
@@ -22,7 +23,9 @@ export function headStart(
   { lack, merit }: { readonly lack: string | null; readonly merit: string },
 ): Ruling | null {
   const { name, tags, position, answers, request, freeSince, now } = facts
-  const isOver = later(freeSince, HEAD_START_MS)
+  // After an outage of all members, the better member may appear at the end of this member's wait for the others, and then has its own wait.
+  const limitMs = 2 * returnWaitMs(facts) + HEAD_START_MS
+  const isOver = later(freeSince, limitMs)
   if (position === null || now >= isOver || lack === null) return null
   const rivals = withEveryCommit(facts, otherMembers(facts)).map((member) => member.name)
   const better = answers.find(
@@ -39,7 +42,7 @@ export function headStart(
   )
   if (!better) return null
   const because = `it ${lack}, and ${better.name} has the same WAL and ${merit}`
-  const text = `Leaving the lock to ${better.name} for at most ${HEAD_START_MS / 1000} s: this member ${lack}`
+  const text = `Leaving the lock to ${better.name} for at most ${limitMs / 1000} s: this member ${lack}`
   return { verdict: 'stand-back', because, notes: [info(text)], lookAgainAt: isOver }
 }
 

@@ -9,7 +9,7 @@ import { type Instant, LONG_AGO } from '../../cluster/time.ts'
 import { timeline } from '../../cluster/wal/timeline.ts'
 import { walEnd } from '../../cluster/wal/wal-end.ts'
 import type { PeerStatus } from '../../ports/peers.ts'
-import { betterCopyStarts, othersMayReturn } from './best-copy.ts'
+import { betterCopyStarts } from './best-copy.ts'
 import { elect, RACE_RULES } from './contests.ts'
 import { NO_TRUST } from './dcs-trust.ts'
 import { areAnswersEnough } from './enough-answers.ts'
@@ -17,6 +17,7 @@ import type { OwnFacts, RaceFacts } from './facts.ts'
 import { outdatedDcs } from './outdated-dcs.ts'
 import { OWN_RULES } from './own-rules.ts'
 import { unknownToSuspendedPrimary } from './race-rules.ts'
+import { othersMayReturn } from './returning-members.ts'
 import { decide, type Rule } from './rule.ts'
 
 const NOW = 1_000_000 as Instant
@@ -410,4 +411,17 @@ test('the first member to return waits for others only while one of them may hav
   assert.equal(waits({}, { config: SYNC, keys: { sync: SNAPSHOT.sync } }), false)
   assert.equal(waits({}, { facts: { freeSince: (NOW - 19_999) as Instant } }), true)
   assert.equal(waits({}, { facts: { freeSince: (NOW - 20_000) as Instant } }), false)
+})
+
+test('the wait for returning members does not use up the preference for the last site, nor the head start of a member with the logical slots', () => {
+  const leads = (waitedMs: number, keys: JsonObject): boolean => {
+    const facts = { isFirstVacancy: true, freeSince: (NOW - waitedMs) as Instant }
+    return elect(situation({ keys: { ...keys, 'members/b': null }, b: null, facts })).verdict !== 'stand-back'
+  }
+  const onlyCIsInTheLastSite = {
+    status: { optime: 1000, current_site: 'east' },
+    'members/c': { api_url: 'http://c:8008/', site: 'east' },
+  }
+  for (const keys of [onlyCIsInTheLastSite, ONLY_C_HAS_SLOT])
+    assert.deepEqual([leads(20_000, keys), leads(43_000, keys)], [false, true])
 })

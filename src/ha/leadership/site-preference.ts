@@ -1,5 +1,6 @@
 import { elapsedMs } from '../../cluster/time.ts'
 import type { OwnFacts } from './facts.ts'
+import { returnWaitMs } from './returning-members.ts'
 
 /** The rank of each member by name. The higher rank wins between members with the same WAL, and a missing name has rank 0. */
 export type SiteRanks = ReadonlyMap<string, number>
@@ -8,13 +9,16 @@ export type SiteRanks = ReadonlyMap<string, number>
  * A failover prefers the site of the last leader. A switchover to a site prefers that site, then any but the one it leaves.
  * All ranks, the own one too, come from member keys, so that members agree on them.
  *
- * The preference ends before `ttl`: a preferred member that cannot promote must not keep the cluster without a primary.
+ * The preference ends, because a preferred member that cannot promote must not keep the cluster without a primary. It lasts less than `ttl`, plus
+ * the time for which the preferred member may have to wait for returning members.
  */
-export function siteRanks(facts: Pick<OwnFacts, 'view' | 'settings' | 'request' | 'freeSince' | 'now'>): SiteRanks {
+export function siteRanks(
+  facts: Pick<OwnFacts, 'view' | 'settings' | 'request' | 'freeSince' | 'isFirstVacancy' | 'now'>,
+): SiteRanks {
   const { view, settings, request, freeSince, now } = facts
   const { currentSite } = view.status
   const limitMs = Math.max(0, settings.primaryRaceBackoffMs) + settings.loopWaitMs + settings.retryTimeoutMs
-  if (elapsedMs(freeSince, now) >= limitMs) return new Map()
+  if (elapsedMs(freeSince, now) >= limitMs + returnWaitMs(facts)) return new Map()
   const rank = (site: string | null): number => {
     if (request?.site === undefined) return site === currentSite ? 1 : 0
     if (site === request.site) return 2

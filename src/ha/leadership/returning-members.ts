@@ -1,0 +1,39 @@
+import { memberNamed } from '../../cluster/keys/view.ts'
+import { elapsedMs } from '../../cluster/time.ts'
+import { isSyncActive } from '../sync/active.ts'
+import type { OwnFacts } from './facts.ts'
+import { lostBytesIfPromoted } from './lost-bytes.ts'
+import type { RaceRule } from './race-rules.ts'
+import { info, lookAgain } from './rule.ts'
+
+/**
+ * For how long a member that may lack commits waits for other members to publish their keys; 0 if no member of this election waits. In that time
+ * a running agent has given up a request that hung, and has published its key in its next cycle.
+ */
+export function returnWaitMs(facts: Pick<OwnFacts, 'view' | 'settings' | 'isFirstVacancy'>): number {
+  const { isFirstVacancy, view, settings } = facts
+  // After a clean shutdown the end of the WAL is known, and `hasShutdownWal` judges each member by it.
+  if (!isFirstVacancy || isSyncActive(facts) || view.status.shutdownLsn !== undefined) return 0
+  return settings.loopWaitMs + settings.retryTimeoutMs
+}
+
+export const othersMayReturn: RaceRule = {
+  name: 'after an outage of all members one that may lack commits gives the others time to appear',
+  // Example: B is lost first, and later leader C and standby A. All keys expire. A and B return, and B reaches the DCS a moment before A.
+  prevents: 'The first member to return takes over with less WAL, because it cannot ask a member that has no key yet.',
+  judge(facts) {
+    const { position, view, name, trust, freeSince, now } = facts
+    const waitedMs = Math.max(elapsedMs(freeSince, now), elapsedMs(trust.listedSince ?? now, now))
+    if (position === null || waitedMs >= returnWaitMs(facts)) return null
+    const { leader } = view.status
+    // The leader publishes its position only once per cycle, so a member that has reached that position may still lack commits.
+    const isLeaderMissing = leader !== undefined && leader.name !== name && !memberNamed(view, leader.name)
+    if (!isLeaderMissing && lostBytesIfPromoted(facts, position) <= 0) return null
+    const because = 'a member with more WAL may be starting, and have no key in the DCS yet'
+    return lookAgain(
+      now,
+      because,
+      info(`Not taking the lock yet: ${because}. Waiting, at most loop_wait + retry_timeout`),
+    )
+  },
+}
