@@ -57,7 +57,7 @@ export async function serveAsPrimary(
 
 /** The cycle renews the lock for as long as an action takes, so an action that hangs would block every failover. */
 export async function watchLongAction(c: Cycle, { action }: Survey): Promise<CycleResult> {
-  // An in-place upgrade has steps of its own for a primary that fails.
+  // An in-place upgrade handles a failure of its primary itself, so it is not interrupted.
   if (!action || action.kind === 'upgrade') return result('kept-lock-during-action', action?.text ?? '')
   return (await endStalledPrimary(c)) ?? waitOrFailOver(c, { action })
 }

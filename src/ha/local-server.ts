@@ -99,14 +99,17 @@ export function noteMeasuring(memory: Known, run: string | null): void {
   change(memory, { measuring: run })
 }
 
-/** The timeline that the WAL receiver streams. One that does not stream may name a timeline that it has asked for but cannot get. */
+/**
+ * The timeline that the WAL receiver streams; `null` if it does not stream, because it may then name a timeline that it has asked for but cannot
+ * get.
+ */
 export function streamedTimeline({ walReceiver }: Observation): Timeline | null {
   return walReceiver?.status === 'streaming' ? walReceiver.timeline : null
 }
 
 /**
- * Finds the timeline of this standby. A streaming WAL receiver shows it, and otherwise the server is asked. The remembered one comes last,
- * because it may predate a failed promotion. The result is remembered, unless the next commit may be on another timeline.
+ * Finds the timeline of this standby. A streaming WAL receiver shows it, and otherwise the server is asked. The cached timeline is the last
+ * resort, because it may predate a failed promotion. The result is cached, except during a promotion, which is about to change the timeline.
  */
 export async function learnTimeline(
   c: Pick<Ha, 'memory' | 'sql' | 'postgres'>,

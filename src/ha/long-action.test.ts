@@ -25,7 +25,7 @@ function actions(): { readonly actions: LongActions; readonly events: string[] }
   }
 }
 
-test('a second action is refused with the name of the first', async () => {
+test('a second long action is refused while the first one runs, and the refusal names the first', async () => {
   const { actions: slot } = actions()
   const first = slot.begin(longAction('promote'), async () => 1)
   assert.deepEqual(
@@ -45,7 +45,7 @@ test('the end of an action wakes the loop at once', async () => {
   assert.deepEqual(events, ['wake'])
 })
 
-test('an action that failed and would begin again at once wakes the loop only after a pause', async () => {
+test('a failed action wakes the loop only after a delay of 1 s, so that it is not retried at once', async () => {
   const { actions: slot, events } = actions()
   const begun = slot.begin(longAction('bootstrap'), async () => false)
   assert.ok(begun.kind === 'begun')
@@ -66,7 +66,7 @@ test('an action that fails again and again is begun less and less often, until i
   assert.deepEqual(pauses, ['sleep 1000', 'sleep 2000', 'sleep 4000', 'sleep 8000', 'sleep 8000', 'sleep 1000'])
 })
 
-test('the next action cancels the pause after a failure, so several failures in a row wake the loop only once', async () => {
+test('the next action cancels the delay after a failure, so several failures in a row wake the loop only once', async () => {
   const pauses: { readonly signal: AbortSignal; readonly end: () => void }[] = []
   let wakes = 0
   const clock: Clock = {
@@ -99,7 +99,7 @@ test('the next action cancels the pause after a failure, so several failures in 
   assert.equal(wakes, 1)
 })
 
-test('a cancelled action is waited for, and its error is not reported', async () => {
+test('cancelling an action waits until it has ended, and does not report the error that it throws', async () => {
   const { actions: slot, events } = actions()
   slot.begin(longAction('restart'), async (signal) => {
     await new Promise<void>((resolve) => signal.addEventListener('abort', () => resolve()))

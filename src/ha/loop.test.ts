@@ -4,7 +4,7 @@ import type { StoreEvent } from '../ports/dcs.ts'
 import { Loop } from './loop.ts'
 import { Scene } from './testing/scene.ts'
 
-/** A loop of a few cycles. `between` runs instead of each wait and may wake it. */
+/** Runs the loop for `count` cycles. `between` is called at each wait between two cycles, and may end that wait early. */
 async function cycles(
   s: Scene,
   count: number,
@@ -42,7 +42,7 @@ async function cycles(
   return { exit: await loop.run(s.ha, hooks, end.signal), waits }
 }
 
-test('a cycle begins every loop_wait, and on a replica half a second after the leader', async () => {
+test('cycles are loop_wait apart, and a replica shifts its cycles by half a second to run after those of the leader', async () => {
   assert.deepEqual((await cycles(new Scene().primary(), 3)).waits, [10_000, 10_000])
   assert.deepEqual((await cycles(new Scene().leader('b'), 3)).waits, [10_500, 10_000])
 })
@@ -61,7 +61,7 @@ test('a cycle that took longer than loop_wait is followed by the next one at onc
   assert.ok(s.said('WARNING Loop time exceeded, rescheduling immediately.'))
 })
 
-test("the intended delay of half a second does not make a follower's cycle count as late", async () => {
+test('the half second by which a replica shifts its cycles causes no "Loop time exceeded" warning', async () => {
   const s = new Scene().config({ loop_wait: 1, retry_timeout: 3, ttl: 20 }).leader('b')
   const { dcs } = s.ha
   const load = dcs.load.bind(dcs)
@@ -78,7 +78,7 @@ test("the intended delay of half a second does not make a follower's cycle count
   assert.ok(!s.said('WARNING Loop time exceeded, rescheduling immediately.'))
 })
 
-test('a changed leader, configuration or request ends the wait at once, but an advancing position does not', async () => {
+test('a change of the leader, config or failover key starts the next cycle at once, but a change of the status key does not', async () => {
   for (const event of ['leader', 'config', 'failover'] as const) {
     const s = new Scene().primary()
     const from = s.nowMs
@@ -127,7 +127,7 @@ test('an event during a cycle begins the next cycle at once', async () => {
   assert.deepEqual(waits, [10_000], 'the second cycle was woken while it ran')
 })
 
-test('a problem that is found after a cycle is published at once; one that keeps changing does not spin the loop', async () => {
+test('a problem that is reported after a cycle starts the next cycle at once, but one whose text keeps changing does not make the loop spin', async () => {
   const waitsWith = async (textAfter: (cycle: number) => string) => {
     const s = new Scene().primary()
     const report = (cycle: number) => void s.ha.problems.report('parameter_refused', textAfter(cycle))
@@ -137,7 +137,7 @@ test('a problem that is found after a cycle is published at once; one that keeps
   assert.equal(await waitsWith((cycle) => `number ${cycle}`), 2)
 })
 
-test('the loop wakes when the race backoff is over', async () => {
+test('the loop wakes when primary_race_backoff is over', async () => {
   const s = new Scene().config({ primary_race_backoff: 4 }).leader('b')
   await s.cycle()
   s.leader(null)
@@ -171,7 +171,7 @@ test('an error before or after a cycle is logged, and the next cycle runs', asyn
   assert.ok(s.said('ERROR Unexpected exception'))
 })
 
-test('a leader renews in time if the DCS grants less than ttl', async () => {
+test('if the DCS grants a lease of only 10 s, less than ttl, the leader runs a cycle every 5 s', async () => {
   const s = new Scene().primary()
   s.answers.grantedMs = 10_000
   assert.deepEqual((await cycles(s, 3)).waits, [5000, 5000])

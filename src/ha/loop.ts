@@ -22,7 +22,7 @@ type Sleeper = Pick<Ha, 'name' | 'memory' | 'clock' | 'log' | 'sql' | 'probes' |
 export interface LoopHooks {
   /** Carries out a requested reload. */
   readonly beforeCycle: () => Promise<void>
-  /** Applies a changed configuration, and writes the cache. */
+  /** Runs the agent's background tasks that are due after a cycle. */
   readonly afterCycle: (result: CycleResult) => Promise<void>
 }
 

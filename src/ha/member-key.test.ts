@@ -58,7 +58,7 @@ test('the member key shows a pending restart, a scheduled restart and a pause', 
   for (const [key, value] of Object.entries(told)) assert.deepEqual(data[key], value, key)
 })
 
-test('a server that is not asked, or does not answer, has no position', async () => {
+test('the member key has no WAL position while the server is stopped, is restarting or does not answer, but has one during a promotion', async () => {
   const positions = async (s: Scene): Promise<boolean> => 'xlog_location' in (await memberData(s.ha, never))
   assert.ok(await positions(new Scene().leader('b')))
   const mute = new Scene().leader('b')
@@ -75,7 +75,7 @@ test('a server that is not asked, or does not answer, has no position', async ()
   assert.ok(await positions(promoting))
 })
 
-test('the timeline of a server that is being promoted is published but not remembered, because the next one may have begun (seed 22057871)', async () => {
+test('during a promotion the member key still shows the old timeline, but the agent does not cache it, because the new timeline may have begun (seed 22057871)', async () => {
   const s = new Scene().leader('b')
   await s.cycle()
   assert.equal(s.ha.memory.position.timeline, 1)
@@ -87,7 +87,7 @@ test('the timeline of a server that is being promoted is published but not remem
   assert.equal(s.ha.memory.position.timeline, 2)
 })
 
-test('a replica that does not stream asks its server for its timeline, whatever it and the leader said last (seed 24001043)', async () => {
+test('a replica that does not stream publishes the timeline that its server reports, not the cached one or that of the leader (seed 24001043)', async () => {
   const s = new Scene().leader('b').member('b', { timeline: 1 })
   await s.cycle()
   assert.equal(s.ha.memory.position.timeline, 1)

@@ -146,7 +146,7 @@ async function positions(
   return data
 }
 
-/** The scheduled restart as it is published; the time of the postmaster's start shows whether it happened already. */
+/** The scheduled restart as the member key shows it. It includes the postmaster's start time, which changes if the server is restarted earlier. */
 export function scheduledRestartData(ha: Pick<Ha, 'memory'>): JsonObject | null {
   const scheduled = ha.memory.scheduledRestart
   if (!scheduled) return null

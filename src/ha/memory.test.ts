@@ -4,7 +4,7 @@ import { dirname, join } from 'node:path'
 import { test } from 'node:test'
 import { newMemory } from './new-memory.ts'
 
-test('each part of what an agent remembers is written by one file', () => {
+test('each field of the memory of an agent is assigned in exactly one source file', () => {
   const files = readdirSync('src', { recursive: true, encoding: 'utf8' }).filter(
     (file) => file.endsWith('.ts') && !file.includes('test'),
   )
@@ -16,7 +16,7 @@ test('each part of what an agent remembers is written by one file', () => {
   }
 })
 
-test('the types of the memory import none of the steps that use it', () => {
+test('memory.ts does not import world.ts, even indirectly, because that would be an import cycle', () => {
   const reached = new Set(['src/ha/memory.ts'])
   for (const file of reached) {
     for (const [, path = ''] of readFileSync(file, 'utf8').matchAll(/from '(\.[^']+)'/g))

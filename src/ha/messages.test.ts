@@ -50,7 +50,7 @@ test('the result lines of cycles are exactly those that outside tools look for',
   for (const [actual, text] of texts) assert.equal(actual.text, text, actual.rule)
 })
 
-test('the result lines that the log may thin out are those that begin with "no action"', () => {
+test('the result lines that begin with "no action" are classed as routine heartbeats, and the line of a promotion is not', () => {
   const quiet = [
     result('leader-with-lock', 'a'),
     result('standby-leader-with-lock', 'a'),

@@ -14,7 +14,7 @@ interface Case {
 
 const STANDBY_CLUSTER = { standby_cluster: { host: 'far' } }
 
-/** The rare results of a cycle, by the name of their rule. */
+/** Rare results of a cycle, by their ID: how to bring each about, and which calls the cycle must and must not make. */
 const CASES: Partial<Record<RuleId, Case>> = {
   'crash-recovery-too-slow': {
     scene(s) {
@@ -136,7 +136,7 @@ const CASES: Partial<Record<RuleId, Case>> = {
 }
 
 for (const [rule, { scene, did = [], didNot = [] }] of Object.entries(CASES)) {
-  test(`a cycle ends by the rule ${rule}`, async () => {
+  test(`a cycle that is set up for the rare result ${rule} ends with that result`, async () => {
     const s = new Scene()
     scene(s)
     assert.equal((await s.cycle()).rule, rule)

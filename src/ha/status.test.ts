@@ -20,7 +20,7 @@ function written(s: Scene): Status[] {
   return statuses
 }
 
-test('the final status of a primary that has not read the DCS for a while keeps what was published before', async () => {
+test('a primary that writes its shutdown LSN without a current view of the DCS keeps the slots and the timeline in the status key', async () => {
   const s = new Scene().primary()
   s.keys.set('status', printJson({ optime: 900, slots: { b: 800 }, retain_slots: ['b'], timeline: 5 }))
   await s.cycle()
@@ -31,7 +31,7 @@ test('the final status of a primary that has not read the DCS for a while keeps 
   assert.deepEqual(statuses, [{ lastLsn: 1000, shutdownLsn: 1000, slots: { b: 800 }, retainSlots: ['b'], timeline: 5 }])
 })
 
-test('the timeline number reserved for a promotion stays in the status, whatever an older view shows', async () => {
+test('later writes of the status key keep the timeline number reserved for a promotion, even if the cached view has an older number', async () => {
   const s = new Scene().leader(null)
   s.keys.set('status', printJson({ optime: 900, timeline: 4 }))
   assert.equal((await s.cycle()).rule, 'promote-by-acquiring')

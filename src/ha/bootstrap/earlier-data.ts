@@ -21,7 +21,10 @@ export interface BootstrapObstacle {
   readonly reason?: 'members_absent'
 }
 
-/** An empty DCS does not prove that there never was a cluster: only empty members do. `null`: a cluster may be created. */
+/**
+ * Why no new cluster may be created; `null`: it may. An empty DCS does not prove that there never was a cluster, so the members must have no
+ * data either.
+ */
 export function bootstrapObstacle({ name, members, listed, ownProblems }: EarlierDataFacts): BootstrapObstacle | null {
   const others = members.filter((member) => member.name !== name)
   const holder = others.find(({ data }) => data.role !== null && data.role !== 'uninitialized')

@@ -35,7 +35,7 @@ export interface StandingFacts {
 
 /** Why this member takes no part in the cycle, and what it has to give up. */
 export interface Obstacle {
-  /** `fill`: the directory is free for a new cluster or a copy. */
+  /** The result of the cycle. With `fill`, the data directory is empty, and the cycle goes on to create a new cluster or a copy in it. */
   readonly outcome: CycleResult | 'fill'
   /** What becomes of the server. `stop`: its files are gone, or belong to no cluster. `disown`: it keeps running when the agent exits. */
   readonly server?: 'stop' | 'disown'
@@ -74,7 +74,8 @@ export function standingOf(facts: StandingFacts): Standing {
         return { obstacle: withoutLock(result('paused-lock-removed-not-running'), result('paused-not-running')) }
       const next = result(disk.work === 'copy' ? 'wait-for-leader' : 'start-failed')
       const obstacle = withoutLock(result('lock-removed-start-failed'), next)
-      // The server of a bootstrap outlives its agent, and would be a primary beside that of the next attempt.
+      // The server of an unfinished bootstrap outlives its agent. It is stopped, or it would be a second primary when the bootstrap is tried
+      // again.
       return { obstacle: disk.work === 'setup' ? { ...obstacle, server: 'stop' } : obstacle }
     }
     case 'empty': {

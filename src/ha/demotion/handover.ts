@@ -9,7 +9,10 @@ import type { Cycle } from '../world.ts'
 
 const FIRST_PAUSE_MS = 15
 const LONGEST_PAUSE_MS = 500
-/** The primary is down and sends nothing more: only WAL in transit, or behind a cascading standby, can still arrive. */
+/**
+ * How long a successor gets to receive the shutdown checkpoint. It is short, because a stopped primary sends nothing more: only WAL in transit,
+ * also through a cascading standby, can still arrive.
+ */
 const IN_TRANSIT_MS = 1000
 
 /** For how long a planned stop of the primary may make no progress before the server is killed; `null`: no limit. */
@@ -17,7 +20,10 @@ export function stopStallLimitMs({ primaryStallTimeoutMs }: ClusterSettings): nu
   return primaryStallTimeoutMs || null
 }
 
-/** Why the primary is not stopped for a switchover; `null`: a successor has caught up to `flushed`. Clients go on meanwhile. */
+/**
+ * Waits, while clients can still write, until a successor has caught up to `flushed`.
+ * @returns why the primary must not be stopped for the switchover; `null`: a successor has caught up
+ */
 export async function objectionBeforeStop(c: SuccessorSearch, flushed: Lsn): Promise<string | null> {
   const { retryTimeoutMs } = c.settings
   const lacking = await awaitSuccessor(c, flushed, retryTimeoutMs)

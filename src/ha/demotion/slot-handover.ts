@@ -21,7 +21,7 @@ export type SlotHandover =
   | { readonly kind: 'ready' | 'reassigned' }
   | { readonly kind: 'refused'; readonly because: string }
 
-/** Makes sure that a switchover ends on a member that has the logical slots. Clients go on meanwhile. */
+/** Makes sure that a switchover ends on a member that has the logical slots. The primary still serves its clients meanwhile. */
 export async function handOverSlots(
   c: StoreReader & Pick<Cycle, 'name' | 'view' | 'settings' | 'signal' | 'clock' | 'slots' | 'dcs' | 'log'>,
   request: FailoverRequest,

@@ -22,7 +22,7 @@ export function failoverBarredForMs(lastAt: number | undefined, wallMs: number):
 }
 
 interface StepDown {
-  /** `immediate` gives the lock to the others; in the other modes it is lost or out of reach already. */
+  /** `immediate` releases the lock. In the other modes the lock is already lost, or the DCS cannot be reached. */
   readonly mode: Exclude<DemotionMode, 'graceful'>
   /** Which long action is ended first. `any start`: also a start of PostgreSQL that has outlived its action. */
   readonly ends?: 'any' | 'any start' | readonly LongActionKind[]

@@ -109,11 +109,11 @@ async function endWhenLockIsLost(ha: LockWatcher, ending: AbortController): Prom
   }
 }
 
-/** If this is false, another member leads already or no member can, so holding the clients gains nothing. */
+/** Whether this member may still count on its lock. If not, another member leads already or no member can, so holding the clients gains nothing. */
 function isLockInForce({ memory, name: self }: Pick<Ha, 'name' | 'memory'>): boolean {
   const { view } = memory.store
   if (!view || (lockOwner(view) ?? self) !== self) return false
-  // Every agent exits if the `initialize` key has a foreign system identifier.
+  // If the `initialize` key has the system identifier of another database, every agent exits, so no member can take over.
   const { systemIdentifier } = memory.bootstrap
   return (
     !isSystemIdentifier(view.initialize) ||

@@ -33,8 +33,8 @@ export class Acknowledgements {
   }
 
   /**
-   * Records an acknowledgement, and measures the silence that the lease had to bridge: the time from sending one heartbeat that enough voters
-   * acknowledged until enough have acknowledged a later one. A silent voter that is not needed causes no silence.
+   * Records an acknowledgement. It also measures the gap that the lease had to cover: the time from sending one heartbeat that enough voters
+   * acknowledged until enough have acknowledged a later one. One silent voter does not lengthen that gap if the others are enough.
    * @returns the end of the lease that enough voters have granted; `null`: they have heard nothing new
    */
   note(voter: string, heartbeat: SentHeartbeat, now: Instant): Instant | null {

@@ -29,7 +29,8 @@ const LOOK_AGAIN_MS = 1000
  */
 export async function failOverIfFaster(c: Cycle, since: Instant | null): Promise<CycleResult | null> {
   const { postgres, clock } = c
-  // This check runs even without fast failover, because in a quick crash loop it may be that no cycle finds the server running.
+  // A crash loop on a faulty disk is checked here even without fast failover, because if the crashes follow each other quickly, no cycle may
+  // ever find the server running.
   const stalled = crashesOnItsDisk(c.memory) ? await endStalledPrimary(c) : null
   if (stalled) return stalled
   if (postgres.role !== 'primary' || !prefersFailover(c) || postgres.isShuttingDown) return null

@@ -211,7 +211,8 @@ export class Epoch {
         : ({ kind: 'unknown', reason: heard.reason } as const)
     if (this.#end !== null) return
     if (outcome.kind === 'done') this.#finish('disarmed')
-    // While the peer lease holds, the key was not revoked: the cycle deals with its loss as it does without fast failover.
+    // A refusal means that the leader key is gone or has changed. If the peer lease still holds, the voters cannot have revoked the key, so the
+    // cycle deals with the lost key as it does without fast failover.
     else if (outcome.kind === 'refused') this.#finish(guard.hasExpired() ? 'lost' : 'disarmed')
     else if (!this.#toldFailure) {
       this.#toldFailure = true

@@ -30,7 +30,7 @@ export class FastFailover implements FastFailoverHooks {
   #lost: 'in this cycle' | 'earlier' | null = null
   /** The fast failover state that the last cycle published, and whether it differed from the one before. */
   #published = { text: 'null', isNew: false }
-  /** When PostgreSQL had entered the state that it was in after the last cycle. */
+  /** The value of `postgres.stateSince` at the end of the last cycle. A different value shows that the server has changed its state since. */
   #stateSince: Instant = LONG_AGO
   /** The statistics of the gaps between acknowledged heartbeats. They are computed once after each cycle, so that health checks compute nothing. */
   #silences: SilenceReport | null = null
@@ -119,7 +119,7 @@ export class FastFailover implements FastFailoverHooks {
     this.#closing.abort()
   }
 
-  /** The postmaster outlives the crash of a backend, so nothing else would wake the loop. */
+  /** Wakes the leader's loop after a possible crash of a backend. The postmaster survives such a crash, so no process exit would wake the loop. */
   #suspectCrash(): void {
     const c = this.#c
     if (c.memory.settings.failsOverOnCrash && isLeader(c) && !c.actions.running) c.wake()
@@ -140,7 +140,8 @@ export class FastFailover implements FastFailoverHooks {
   async gateCreation(budget: Budget, write: () => Promise<StoreOutcome<Lease>>): Promise<StoreOutcome<Lease>> {
     if (this.#isUninvolved) return write()
     if (!(await this.#primary.disarm('the leader key is gone', budget.deadline))) return STILL_BOUND
-    // The facts of this cycle still describe the server that was killed.
+    // The peer lease was lost during this cycle, and the server was killed. The cycle's facts are older than that, so this cycle must not take
+    // the lock.
     if (this.#lost === 'in this cycle') return REVOKED
     const outcome = await write()
     if (outcome.kind === 'done') this.#lost = null

@@ -99,8 +99,8 @@ export class PrimarySide {
   }
 
   /**
-   * The voters that fell silent a moment ago. The list expires after `retry_timeout`, because the loss wakes a cycle, which acts on it and
-   * keeps its own record.
+   * The voters that have just stopped acknowledging heartbeats. Their silence wakes a cycle, which checks the synchronous standbys and remembers
+   * the result itself, so this list expires after `retry_timeout`.
    */
   get lostVoters(): readonly string[] {
     const lost = this.#lostVoters
@@ -180,7 +180,7 @@ export class PrimarySide {
       } catch (error) {
         log.error('Unexpected exception', error)
       }
-      // Attempts that fail and epochs that flap are spaced out.
+      // After a failed attempt to arm, or an epoch that ended within seconds, the next attempt waits, and each time longer.
       const hasLasted = elapsedMs(begunAt, clock.now()) > 2 * RETRY_MS
       await clock.sleep(hasLasted ? 1 : pauseMs, signal)
       pauseMs = hasLasted ? RETRY_MS : Math.min(2 * pauseMs, RETRY_MAX_MS)
@@ -253,7 +253,8 @@ export class PrimarySide {
     this.#noteHeard(voters)
     if (!others.some((member) => canTakeOver(member) && voters.some(({ name }) => name === member.name)))
       return `no replica that may be promoted is a voter (${refusals.join('; ')})`
-    // Some DCSs can revoke the leader key only at a version that a rewrite has made. The rewrite also shows that a disarm will be possible.
+    // The leader key is rewritten first. Some DCSs let the voters delete it by its version only after such a rewrite. It also shows that a later
+    // disarm, which may need a rewrite, is possible.
     const lock = await inStore(c, (budget) => c.lock.rewriteLock(c.lock.ownLockVersion(), budget))
     if (lock.kind !== 'done') return `the leader key cannot be rewritten: ${lock.reason}`
     const obstacle = this.#endsBecause ?? this.#obstacle()

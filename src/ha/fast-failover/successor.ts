@@ -56,7 +56,7 @@ interface Answers {
 
 async function askMembers(c: Scope, { terms: { voters, nonVoters }, timing }: Epoch): Promise<Answers> {
   const { name, clock, signal } = c
-  // An agent that has just started has run no cycle yet.
+  // An agent that has just started has no view from an earlier cycle, so it reads the DCS here.
   const read = c.memory.store.lockedView
     ? null
     : await withBudget(clock, timing.silenceMs, signal, (budget) => c.dcs.load(budget))
@@ -69,7 +69,8 @@ async function askMembers(c: Scope, { terms: { voters, nonVoters }, timing }: Ep
   const unlisted = ofEpoch.filter((member) => !listed.some((one) => one.name === member.name))
   const others: readonly PeerAddress[] = [...listed, ...unlisted.map(({ name, url }) => ({ name, apiUrl: url }))]
   const answers = await withBudget(clock, timing.silenceMs, signal, (budget) => c.peers.statuses(others, budget))
-  // Without these timelines the cycle, which asks only the members that the DCS lists, would promote the killed server again.
+  // The timelines in the answers are remembered for the next election. That election asks only the members that the DCS lists, so it could miss
+  // the successor and promote this member's server again.
   noteTimelines(c.memory, answers)
   const isSuccessor = (peer: PeerStatus): boolean =>
     peer.kind === 'reachable' && (!peer.inRecovery || peer.role === 'promoted' || (peer.timeline ?? 0) > timeline)

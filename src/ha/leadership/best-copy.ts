@@ -51,7 +51,7 @@ export function compareWith(facts: RaceFacts, rivals: readonly KnownMember[], fo
   const { result, considered } = found
   if (result.won) return { verdict: 'undecided', notes: result.notes, considered }
   const { notes, because } = result
-  // Nothing in the DCS changes when a member has proven its position, so this member has to poll.
+  // A running standby may still be finding the end of its WAL. Nothing in the DCS changes when it has done so, so this member has to poll.
   const isProofDue = facts.answers.some((peer) => peer.kind === 'unreachable' && peer.startsFrom === null)
   return { ...(isProofDue ? lookAgain(facts.now, because) : standBack(because)), notes, considered }
 }
@@ -85,7 +85,7 @@ export function comparison(
   return { result: compare(ballot, answers), considered: [...considered, ...leftOutOfTheRace(facts, rivals)] }
 }
 
-/** Members that were not asked, because the rules keep them out. */
+/** The journal's entries for the members that were not asked, because they have the tag `nofailover` or are not synchronous. */
 function leftOutOfTheRace(facts: RaceFacts, rivals: readonly KnownMember[]): readonly Considered[] {
   const { view, name: self, answers } = facts
   const settled = new Set([self, ...answers.map(({ name }) => name)])

@@ -32,7 +32,7 @@ export interface Ballot {
 
 /** `because` says why this member has not won. */
 export type Comparison = ({ readonly won: true } | { readonly won: false; readonly because: string }) & {
-  /** Whether its votes alone prove that this member has every acknowledged commit. */
+  /** Whether the votes of other members alone prove that this member has every acknowledged commit. */
   readonly hasElectingSet: boolean
   /** The reasons, for the log. */
   readonly notes: readonly Note[]
@@ -116,7 +116,7 @@ function disregard(peer: Reachable, own: Ballot): readonly string[] {
   const found = standing(peer, own)
   if (found === 'passed-over')
     return [`Ignoring timeline ${peer.timeline} of ${name}: it was passed over when this node was elected`]
-  // No client was told of the WAL that only the former leader has.
+  // In synchronous mode, WAL that only the former leader has was never acknowledged to a client.
   if (found === 'ahead' && name.toLowerCase() === own.syncLeader?.toLowerCase())
     return [aheadText(name), 'That does not count: it is the former leader, and its extra WAL was never acknowledged']
   if (found === 'equal-with-priority' && name === own.formerLeader)

@@ -54,7 +54,10 @@ export const NO_TRUST: DcsTrust = {
   renewal: null,
 }
 
-/** An idle primary publishes nothing new. A restored lock that is not renewed lasts one `ttl`, so one that lasts two is live. */
+/**
+ * After a primary has had the lock for this many `ttl`, the keys count as current even if it is idle and publishes nothing new. A lock that was
+ * only restored from a snapshot is not renewed, and expires after one `ttl`.
+ */
 const LIVE_AFTER_TTLS = 2
 
 export function trustAfterFailedRead(trust: DcsTrust): DcsTrust {

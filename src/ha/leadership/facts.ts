@@ -59,11 +59,11 @@ export type OwnServer =
 
 /** What a standby knows when it has asked the others. Nothing in it changes while the rules look at it. */
 export interface RaceFacts extends OwnFacts {
-  /** `null`: the end of its WAL is not proven. */
+  /** Where this standby's WAL ends; `null`: that is not known for certain yet. */
   readonly position: WalPosition | null
-  /** Why its data directory may lack WAL; then there is no position. */
+  /** Why this standby's data directory may lack WAL. If this is set, `position` is `null`. */
   readonly doubt?: string | null
-  /** Since when a standby that will not lead has had more WAL. */
+  /** Since when another standby, which will not lead, has had more WAL than this one. */
   readonly aheadSeenAt?: Instant | null
   /** When this member first found the DCS older than the data. */
   readonly outdatedSeenAt?: Instant | null
@@ -73,7 +73,7 @@ export interface RaceFacts extends OwnFacts {
   readonly answers: readonly PeerStatus[]
   /** Since when another member has been about to start its server; `null`: none is. */
   readonly startSeenAt: Instant | null
-  /** The server of the last leader, where it may run on without agent and guard; `null`: there is no such server. */
+  /** The last leader's server, if it may still be a primary because neither its agent nor a lease guard has stopped it; otherwise `null`. */
   readonly unattended: UnattendedServer | null
   /** The member that last answered as a primary while the lock was free; `null`: no member has. */
   readonly primarySeen: { readonly name: string; readonly at: Instant } | null

@@ -23,7 +23,8 @@ export function headStart(
   { lack, merit }: { readonly lack: string | null; readonly merit: string },
 ): Ruling | null {
   const { name, tags, position, answers, request, freeSince, now } = facts
-  // After an outage of all members, the better member may appear at the end of this member's wait for the others, and then has its own wait.
+  // After an outage of all members, each member that returns first waits for the others. The better member may return at the very end of this
+  // member's wait, and then waits as long itself, so that time counts twice.
   const limitMs = 2 * returnWaitMs(facts) + HEAD_START_MS
   const isOver = later(freeSince, limitMs)
   if (position === null || now >= isOver || lack === null) return null

@@ -27,7 +27,8 @@ const SUCCESSOR_RULES: readonly Rule<InheritedLockFacts>[] = [
   },
   {
     name: 'an inherited lock is given back where another member is on a newer timeline',
-    // Example: the DCS and member A are restored to a moment when A was the leader. B has been promoted since, and is a standby just now.
+    // Example: the DCS and member A are restored to a moment when A was the leader. B was promoted after that moment, and now runs as a standby
+    // on the newer timeline.
     prevents: 'The commits of the primary that came after are lost.',
     judge({ answers, timeline }) {
       const newer = answers.find(

@@ -20,7 +20,8 @@ export function withLastLeader(lockedView: ClusterView | null, view: ClusterView
     lockedView.status.leader?.paused === record.paused
   )
     return lockedView
-  // Patroni writes no record of the last leader into `status`, and on Kubernetes it leaves its predecessor's record in place.
+  // The record in `status` may be outdated: Patroni writes none, and on Kubernetes it leaves its predecessor's record in place. So the record
+  // overrules the leader that this agent has seen only if the record or the reserved timeline has changed since.
   const isNews = lockedView.status.leader?.name !== record.name || lockedView.status.timeline !== view.status.timeline
   if (seen !== null && seen !== record.name && !isNews) return lockedView
   const { name } = record

@@ -29,8 +29,8 @@ const FREE_SINCE = 0 as Instant
 const MUCH_LATER = later(FREE_SINCE, 24 * 3_600_000)
 
 /**
- * How each member but the leader would fare if the leader were lost now. A pause and an operator's request are left out. While there is a
- * leader, any standby may be the furthest when it is lost, so `fit` means that the member would win if it had the most WAL.
+ * How each member but the leader would fare if the leader were lost now. A pause and an operator's request are ignored. Any standby may happen
+ * to have the most WAL when the leader is lost, so `fit` means that the member would win if it had the most WAL.
  * @param leader `null`: no member leads, and `fit` means that the candidate wins
  */
 export function previewSuccession(

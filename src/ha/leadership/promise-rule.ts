@@ -1,6 +1,6 @@
 /**
- * A vote in the race promises nothing: the voter goes on confirming the old primary's WAL, and that primary may only have been paused. So the
- * winner counts the votes again while it holds the lock, and only those of voters that follow it.
+ * A vote in the race binds the voter to nothing: it goes on confirming the old primary's WAL, and that primary may only have been frozen. So the
+ * winner counts the votes again while it holds the lock, and now counts only the voters that have switched to following it.
  *
  * Invariant: when the promotion begins, the old primary has too few standbys left to acknowledge a commit that the winner lacks. A voter
  * streams from the old primary again only after that primary has taken the lock again.
@@ -22,7 +22,7 @@ export interface PromiseFacts {
   /** The highest timeline number that any member has reserved for a promotion; `null`: none is known. */
   readonly reserved: Timeline | null
   readonly answers: readonly PeerStatus[]
-  /** The old primary was known to have ended before the voters were asked. An earlier answer may lack its last commits. */
+  /** The old primary was known to have stopped before the voters were asked. A voter's answer from before that stop may lack the last commits. */
   readonly hasEnded: boolean
 }
 
@@ -50,7 +50,7 @@ export function judgePromises({ name, sync, position, reserved, answers, hasEnde
   const behind = voters.filter(
     (peer) => peer.inRecovery && !isAhead(peer, position) && isConfirming(peer, { ...position, reserved }),
   )
-  // Patroni and older releases do not say whom they follow.
+  // Patroni and older releases do not report which member they follow, so their votes count without that check.
   const promised = behind.filter(({ follows }) => hasEnded || follows === undefined || follows === name)
   const needed = votesNeeded(sync, name)
   if (promised.length >= needed) return { kind: 'promote' }

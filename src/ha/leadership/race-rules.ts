@@ -199,7 +199,8 @@ export const enoughWal: RaceRule = {
   judge({ name, position, view, settings }) {
     const objection = position && tooFarBehind.objection({ view, settings, position })
     if (!objection) return null
-    // After a clean shutdown any missing byte is an objection, unless the DBA has given that WAL up.
+    // After a clean shutdown of the primary, any missing byte is normally an objection. After a PITR by hand the DBA has given that WAL up, so
+    // only `maximum_lag_on_failover` applies.
     if (timelineOfPitr({ name, position, view }) && objection.lostBytes <= settings.maximumLagOnFailover) return null
     const text = 'My wal position exceeds maximum replication lag'
     const because = `it is ${objection.lostBytes} bytes behind: more than maximum_lag_on_failover`

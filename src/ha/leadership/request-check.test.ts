@@ -21,7 +21,7 @@ async function obstacle(
 
 const NO_GOOD = 'is not possible: no good candidates have been found'
 
-test('a request needs one member that answers, may be promoted and has its watchdog', async () => {
+test('a switchover or manual failover is possible only if a candidate answers, has no nofailover tag and has no failed watchdog', async () => {
   assert.equal(await obstacle((s) => s.peer('b')), null)
   assert.equal(await obstacle(() => {}), `switchover ${NO_GOOD}`)
   assert.equal(await obstacle((s) => s.peer('b', { tags: { nofailover: true } })), `switchover ${NO_GOOD}`)
@@ -30,7 +30,7 @@ test('a request needs one member that answers, may be promoted and has its watch
   assert.equal(await obstacle((s) => s.peer('b'), { leader: null, candidate: 'c' }), `failover ${NO_GOOD}`)
 })
 
-test('an obstacle that the DCS alone shows is reported without asking any member', async () => {
+test('a switchover with a wrong leader name, an unknown candidate or no other member is refused without asking any member', async () => {
   const asked = (s: Scene): void => {
     Object.assign(s.ha.peers, { statuses: () => assert.fail('nobody is to be asked') })
   }
@@ -42,7 +42,7 @@ test('an obstacle that the DCS alone shows is reported without asking any member
   assert.equal(await obstacle(alone), 'switchover is not possible: cluster does not have members except leader')
 })
 
-test('the candidate that receives a request judges itself as the others would', async () => {
+test('a member that is asked to fail over to itself checks its own fitness by the same rules as any other candidate', async () => {
   const toMe = { leader: null, candidate: 'a' }
   const asReplica = (more: (s: Scene) => void) => (s: Scene) => more(s.leader('b').peer('b'))
   assert.equal(

@@ -29,12 +29,12 @@ interface Situation {
   /** Dynamic configuration. */
   readonly config?: JsonObject
   readonly facts?: Partial<RaceFacts>
-  /** What differs in the answers of `b` and `c`; `null`: it does not answer. */
+  /** Overrides for the statuses that members `b` and `c` report; `null`: that member does not answer. */
   readonly b?: Partial<PeerStatus> | null
   readonly c?: Partial<PeerStatus> | null
 }
 
-/** Member `a`, a healthy standby that has everything, in a cluster whose leader `b` has just lost the lock. */
+/** The election facts of member `a`, a healthy standby with all WAL, in a cluster whose leader `b` has just lost the lock. */
 function situation({ keys = {}, config = {}, facts = {}, b, c }: Situation): RaceFacts {
   const member = (name: string): JsonObject => ({ conn_url: `postgres://${name}/`, api_url: `http://${name}:8008/` })
   const documents: JsonObject = {
@@ -126,7 +126,7 @@ const A_IS_UNFIT = { 'members/a': { api_url: 'http://a:8008/', ...LACKS_CITEXT }
 const B_HAS_PEER_LEASE = { 'members/b': { api_url: 'http://b:8008/', role: 'primary', fast_failover: { armed: true } } }
 const ON_TIMELINE_2 = { lsn: walEnd(1000), timeline: timeline(2), cameBy: null }
 
-/** For each rule, a situation in which it decides, and a similar one in which it does not. */
+/** By the name of each election rule: a situation in which that rule decides the election, and a similar one in which it does not. */
 const CASES: Readonly<Record<string, { readonly decides: Situation; readonly silent: Situation }>> = {
   'a member first streams the WAL of a standby that is ahead and will not lead': {
     decides: { c: { lsn: walEnd(2000), tags: { nofailover: true } } },
@@ -309,7 +309,7 @@ test('a member without the logical slots leads when the head start is over, or i
   for (const other of others) assert.equal(deciding(situation({ keys: ONLY_C_HAS_SLOT, ...other })), null)
 })
 
-test('an unfit member leads when the head start is over or no fit one can, and a fit member does not wait for an unfit one that has the slots', () => {
+test('an unfit member leads once the head start of the fit members is over or none of them can lead, and a fit member does not wait for an unfit one that has the logical slots', () => {
   const unfitC = { 'members/c': { ...ONLY_C_HAS_SLOT['members/c'], ...LACKS_CITEXT } }
   const situations: readonly Situation[] = [
     { keys: A_IS_UNFIT, facts: { freeSince: (NOW - 3000) as Instant } },
@@ -326,7 +326,7 @@ test('each election rule has a test with its name, and says what it prevents', (
   for (const { name, prevents } of rules) assert.match(prevents, /^[A-Z].*\.$/, name)
 })
 
-test('a member that does not leave the lock to the candidate waits for the answer of the old leader', () => {
+test('in a switchover to another member, the answer of that candidate is enough, unless it has no member key or has the tag nofailover', () => {
   const isEnough = (keys: JsonObject): boolean =>
     areAnswersEnough(
       situation({
@@ -339,7 +339,7 @@ test('a member that does not leave the lock to the candidate waits for the answe
   assert.equal(isEnough({ 'members/c': { api_url: 'http://c:8008/', tags: { nofailover: true } } }), false)
 })
 
-test('with an outdated DCS no failover is advised beside a running primary', () => {
+test('when the DCS is older than the data, the advice warns against a manual failover if another member answers as a primary', () => {
   const advice = (c: Partial<PeerStatus> | null): string => {
     const facts = { ...JUST_STARTED, position: ON_TIMELINE_2 }
     return JSON.stringify(outdatedDcs.judge(situation({ config: SYNC, keys: SNAPSHOT, facts, c })))
@@ -348,19 +348,19 @@ test('with an outdated DCS no failover is advised beside a running primary', () 
   assert.match(advice(null), /Only if no host runs a primary, .* failover --candidate/)
 })
 
-test('a member that has just appeared waits for a primary without a member key only with fast failover', () => {
+test('a member that has just joined the DCS waits for a silent former primary without a member key only if fast failover is on', () => {
   const ruleFor = (more: Situation): string | null =>
     elect(situation({ config: { fast_failover: true }, ...more })).rule
   const lost = { b: null, keys: { status: SNAPSHOT.status, 'members/b': null } }
   assert.equal(ruleFor(lost), unknownToSuspendedPrimary.name)
   assert.equal(ruleFor({ ...lost, config: {} }), null)
   assert.equal(ruleFor({ ...lost, facts: { unattended: { ...LEASE_MAY_RUN, role: 'not-running' } } }), null)
-  // The record of the last leader names a winner that answers, and whose timeline has not begun.
+  // `status` has timeline 2 reserved for b, which answers but was never promoted. So the primary before b may still be suspended.
   assert.equal(ruleFor({ keys: { status: { ...SNAPSHOT.status, timeline: 2 } } }), unknownToSuspendedPrimary.name)
   assert.equal(ruleFor({ keys: { status: { ...SNAPSHOT.status, timeline: 1 } } }), null)
 })
 
-test('the last leader leads alone after a PITR by hand that followed its clean shutdown', () => {
+test('after a clean shutdown and a PITR by hand, the last leader may take the lock although no other member answers', () => {
   const stopped = { optime: 2000, shutdown_lsn: 2000, timeline: 1, last_leader: { ...LAST_LEADER, name: 'a' } }
   const obstacle = (reasons: readonly string[], status: JsonObject = {}, more: Situation = {}): string | null => {
     const cameBy = reasons.map((reason, i) => ({ timeline: timeline(i + 1), switchpoint: walEnd(900 + i), reason }))
@@ -380,11 +380,11 @@ test('the last leader leads alone after a PITR by hand that followed its clean s
   assert.equal(obstacle([pitr], { last_leader: LAST_LEADER }), outdatedDcs.name)
   assert.equal(obstacle([pitr], {}, { b: { timeline: timeline(3) } }), outdatedDcs.name)
   assert.match(obstacle([pitr], {}, { config: { maximum_lag_on_failover: 999 } }) ?? '', /maximum_lag_on_failover/)
-  // The cluster has run on that timeline since, so the missing WAL was not given up on purpose.
+  // The DCS already records timeline 2, so the cluster has run since the PITR, and the DBA has not given up the missing WAL on purpose.
   assert.match(obstacle([pitr], { timeline: 2 }) ?? '', /^after a clean shutdown/)
 })
 
-test('a member that still reads its WAL is waited for, unless it is the leader that is being replaced', () => {
+test('an election waits for a member that is still reading its WAL files to find their end, unless that member is the leader that is being replaced', () => {
   const reads = { kind: 'unreachable', startsFrom: { lsn: walEnd(500), timeline: null }, isMeasuring: true } as const
   const ruleFor = (more: Situation): string | null =>
     elect(situation({ ...more, facts: { startSeenAt: JUST_NOW, ...more.facts } })).rule
@@ -395,7 +395,7 @@ test('a member that still reads its WAL is waited for, unless it is the leader t
   assert.equal(ruleFor({ c: reads, config: SYNC, keys: { sync: SNAPSHOT.sync } }), null)
 })
 
-test('the first member to return waits for others only while one of them may have more commits', () => {
+test('after an outage of all members, the first one to return waits up to 20 s for the others, and only if one of them may have more commits', () => {
   const waits = (status: JsonObject, { keys, facts, config = {} }: Situation = {}): boolean =>
     othersMayReturn.judge(
       situation({
@@ -413,7 +413,7 @@ test('the first member to return waits for others only while one of them may hav
   assert.equal(waits({}, { facts: { freeSince: (NOW - 20_000) as Instant } }), false)
 })
 
-test('the wait for returning members does not use up the preference for the last site, nor the head start of a member with the logical slots', () => {
+test('after the 20 s wait for returning members, a member still gives a head start to one that is in the site of the last leader or has the logical slots', () => {
   const leads = (waitedMs: number, keys: JsonObject): boolean => {
     const facts = { isFirstVacancy: true, freeSince: (NOW - waitedMs) as Instant }
     return elect(situation({ keys: { ...keys, 'members/b': null }, b: null, facts })).verdict !== 'stand-back'

@@ -84,7 +84,7 @@ export function judgeSuccession(question: SuccessionQuestion, heard: readonly Pe
 
 const isFit = ({ verdict }: Considered): boolean => verdict === 'fit'
 
-/** A required position takes the place of `maximum_lag_on_failover`. */
+/** Why a member cannot be the successor; `null`: it can. If `requiredLsn` is given, it replaces the limit `maximum_lag_on_failover`. */
 function objectionTo({ view, settings, requiredLsn }: SuccessionQuestion, answer: Reachable): MemberObjection | null {
   const facts = { view, settings, position: positionOf(answer), isRequested: pending(view.failover) !== null }
   if (requiredLsn === undefined) return inability(answer) ?? dataObjection(facts)

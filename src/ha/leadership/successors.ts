@@ -30,7 +30,7 @@ export async function successorHas(c: SuccessorSearch, requiredLsn: Lsn): Promis
   return (await successionAt(c, requiredLsn)).possible
 }
 
-/** Which successors have received `requiredLsn`. Asked repeatedly, so only the answer that ends the wait is logged. */
+/** Which successors have received `requiredLsn`. Callers poll this, so the result is recorded only once a successor has that position. */
 export async function successionAt(c: SuccessorSearch, requiredLsn: Lsn): Promise<Succession> {
   const succession = await firstSuccessor(c, { ...questionOf(c), requiredLsn, ...requestedSite(c) })
   if (succession.possible) told(c, { ...succession, notes: [] })

@@ -39,7 +39,7 @@ test('the lock of another member is never overwritten', async () => {
   assert.ok(!s.did('take') && !s.did('promote'))
 })
 
-test('a renewal extends the lease, a refusal ends it, and a missing answer leaves it as it is', async () => {
+test('a confirmed renewal of the lock extends the lease, a refused one ends it, and an unanswered one leaves it unchanged', async () => {
   const renewed = new Scene().primary()
   const at = renewed.nowMs
   await renewed.cycle()
@@ -58,7 +58,7 @@ test('a renewal extends the lease, a refusal ends it, and a missing answer leave
   assert.equal(unknown.ha.memory.lease.until, until)
 })
 
-test('a new cluster takes the lock unconditionally, after it has written the cluster keys', async () => {
+test('the member that bootstraps a cluster writes the initialize and config keys first, and then takes the lock unconditionally', async () => {
   const s = new Scene().newCluster()
   assert.equal((await s.cycle()).rule, 'bootstrap')
   Object.assign(s.server, { directory: { kind: 'present' }, alive: true, role: 'primary', inRecovery: false })
@@ -81,7 +81,7 @@ for (const mode of ['on', 'quorum'] as const)
     assert.equal(s.ha.alarm.at, s.nowMs, 'the next cycle, which publishes its position, begins at once')
   })
 
-test('a bootstrap whose server is still in recovery waits; one whose server is gone is undone', async () => {
+test('a bootstrap waits while its server is in recovery; if the server has died, the initialize key is deleted and the data are moved aside', async () => {
   const bootstrapping = async (): Promise<Scene> => {
     const s = new Scene().newCluster()
     await s.cycle()

@@ -16,8 +16,8 @@ import { type Cycle, did, type Ha, inStore } from '../world.ts'
 import { extendLease, forgetLease, guardLease, isLeader, noteLeaseLapsed, noteLockTaken } from './lease.ts'
 
 /**
- * Records the outcome of a request for the lock. The lease counts from when the request was sent, so it ends here before it ends in the
- * DCS, and it never lasts longer than the DCS has granted. `unknown` neither ends nor extends it.
+ * Records the outcome of a request for the lock. The lease counts from when the request was sent, so it ends on this member before it ends in
+ * the DCS, and it never lasts longer than the DCS has granted. The outcome `unknown` neither ends nor extends the lease.
  */
 function remember(
   ha: Pick<Ha, 'memory' | 'clock' | 'journal'>,

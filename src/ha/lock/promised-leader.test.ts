@@ -47,10 +47,11 @@ async function upstreamAfterCycle(s: Scene): Promise<string | null> {
 }
 
 const KEY_IS_GONE: Readonly<Record<string, (s: Scene) => unknown>> = {
-  'its lock and its member key have expired': cutOff,
-  'its member key is gone before its lock': (s) => s.keys.delete('members/b'),
-  'its member key has no address': (s) => s.leader(null).keys.set('members/b', '{}'),
-  'a new pod of its name has published another address': (s) => s.leader(null).member('b', urls('namesake')),
+  'the lock and the member key of that primary have expired': cutOff,
+  'the member key of that primary is gone before its lock': (s) => s.keys.delete('members/b'),
+  'the member key of that primary has no address': (s) => s.leader(null).keys.set('members/b', '{}'),
+  'a new pod with the name of that primary has published another address': (s) =>
+    s.leader(null).member('b', urls('namesake')),
   'the DCS has lost all keys': (s) => s.keys.clear(),
   'the replica has stopped': (s) => cutOff(s).stopped('shut down in recovery'),
   'the tag replicatefrom names that primary': (s) => Object.assign(cutOff(s), { tags: { replicatefrom: 'b' } }),
@@ -60,7 +61,7 @@ const KEY_IS_GONE: Readonly<Record<string, (s: Scene) => unknown>> = {
 }
 
 for (const [when, arrange] of Object.entries(KEY_IS_GONE)) {
-  test(`a replica streams from the primary to which it consents when ${when}`, async () => {
+  test(`a replica that has given failsafe consent to a primary streams from that primary when ${when}`, async () => {
     const s = replica()
     await s.cycle()
     consent(s)
@@ -69,7 +70,7 @@ for (const [when, arrange] of Object.entries(KEY_IS_GONE)) {
   })
 }
 
-test('a cascading replica stays with its source while it consents', async () => {
+test('a cascading replica that has given failsafe consent goes on streaming from the member that replicatefrom names', async () => {
   const s = replica()
   s.tags = { replicatefrom: 'c' }
   await s.cycle()
@@ -77,7 +78,7 @@ test('a cascading replica stays with its source while it consents', async () => 
   assert.equal(await upstreamAfterCycle(cutOff(s)), urls('c').conn_url)
 })
 
-test('a restarted agent follows the address in the request if the DCS has none, as after a primary of Patroni', async () => {
+test('if the DCS has no address of the primary, a restarted agent streams from the address in the failsafe request', async () => {
   const s = cutOff(replica())
   s.tags = { nofailover: true }
   assert.equal(await upstreamAfterCycle(s), null)
@@ -85,14 +86,14 @@ test('a restarted agent follows the address in the request if the DCS has none, 
   assert.equal(await upstreamAfterCycle(s), B)
 })
 
-test('the address that the DCS had for the primary takes precedence over the one in a request', async () => {
+test('a replica prefers the address that the DCS had for the primary to a different one in the failsafe request', async () => {
   const s = replica()
   await s.cycle()
   consent(s, { conn_url: urls('elsewhere').conn_url })
   assert.equal(await upstreamAfterCycle(cutOff(s)), B)
 })
 
-test('a replica stops following the primary when its promise has ended', async () => {
+test('a replica stops following a primary without the lock when its failsafe consent to that primary has expired', async () => {
   const s = replica()
   s.tags = { nofailover: true }
   await s.cycle()
@@ -101,7 +102,7 @@ test('a replica stops following the primary when its promise has ended', async (
   assert.equal(await upstreamAfterCycle(cutOff(s)), null)
 })
 
-test('a replica follows the owner of the lock, whatever it has promised', async () => {
+test('a replica follows the holder of the lock even if it has given failsafe consent to another primary', async () => {
   const s = replica()
   await s.cycle()
   consent(s)
@@ -136,7 +137,10 @@ for (const [sign, arrange] of Object.entries(SIGNS_OF_SUCCESSOR)) {
   })
 }
 
-/** The replica has commits of c, which is lost. The paused primary b resumes without the DCS, and its old key is still there. */
+/**
+ * The replica has commits of c, which succeeded b and is now lost. The frozen primary b resumes without the DCS, and its old member key is still
+ * there.
+ */
 async function onTimelineOfSuccessor(arrange: (s: Scene) => unknown): Promise<Scene> {
   const s = replica()
   await s.cycle()
@@ -152,7 +156,7 @@ async function onTimelineOfSuccessor(arrange: (s: Scene) => unknown): Promise<Sc
   return s
 }
 
-test('a replica is not rewound to a primary without the lock whose timeline the history key has ended', async () => {
+test('a replica is not rewound to a primary without the lock if the history key shows that the cluster has left the timeline of that primary', async () => {
   await onTimelineOfSuccessor((s) => s.keys.set('history', '[[1,1000,"no recovery target specified"]]'))
 })
 

@@ -30,7 +30,10 @@ export function withPromisedLeader(known: Known, read: ClusterView): ClusterView
   return { ...read, members, leader, status: { ...read.status, slots: slots ?? read.status.slots } }
 }
 
-/** @returns a member without an address, or `null`, if no replica may follow the sender */
+/**
+ * The member entry by which a replica follows the sender of a failsafe request. If the sender must not be followed, the result is `null` or an
+ * entry without an address.
+ */
 function memberOf(sender: Sender, { failsafe, store, settings }: Known, read: ClusterView): Member | null {
   const { name, apiUrl } = sender
   const last = isLocked(read) ? read : (withLastLeader(store.lockedView, read) ?? read)

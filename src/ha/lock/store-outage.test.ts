@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { Scene } from '../testing/scene.ts'
 
-test('a problem that begins while the DCS is away is journalled, although no member key is written', async (t) => {
+test('a problem that begins during a DCS outage is recorded in the journal, although no member key can be written', async (t) => {
   const scene = new Scene()
   scene.primary().answers.load = 'unknown'
   scene.problems.report('raft_storage', 'no space left')

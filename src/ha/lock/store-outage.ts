@@ -33,7 +33,10 @@ export function reportOutage(
   return result('store-inaccessible')
 }
 
-/** Members that reach the DCS may hold an election meanwhile, and a standby's vote counts only with its timeline. */
+/**
+ * The cycle of a member that only waits for the DCS. A standby keeps its timeline up to date, because members that still reach the DCS may hold
+ * an election, in which its vote counts only with its timeline.
+ */
 export async function awaitDcs(c: Waiter): Promise<CycleResult> {
   if (!c.settings.paused && !c.signal.aborted) {
     const seen = await observation(c)

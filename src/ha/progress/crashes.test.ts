@@ -14,16 +14,16 @@ function isLoop(...samples: readonly Pids[]): boolean {
   return crashLoop(crashes, now).length > 0
 }
 
-test('a start whose processes are replaced again and again is a crash loop', () => {
+test('a starting server is in a crash loop if its postmaster keeps replacing the startup process and the checkpointer', () => {
   assert.ok(isLoop([1, 10, 11], [1, null, null], [1, 20, null], [1, null, 31], [1, 40, 41]))
 })
 
-test('a long recovery is no crash loop, and neither are several restarts', () => {
+test('neither one long crash recovery nor several restarts of the postmaster count as a crash loop', () => {
   assert.ok(!isLoop([1, null, null], [1, 10, null], [1, 10, 11], [1, 10, 11], [1, null, 11]))
   assert.ok(!isLoop([1, 10, 11], [2, 20, 21], [3, 30, 31], [4, 40, 41]))
 })
 
-test('a quick crash loop ends after 30 s without a crash, and a slow one does not end between its crashes', () => {
+test('a loop of crashes 2 s apart is over after 30 s without a crash, but a loop of crashes 80 s apart is not over 100 s after the last one', () => {
   const lasts = (crashSeconds: readonly number[], second: number): boolean =>
     crashLoop({ at: crashSeconds.map((one) => (one * 1000) as Instant), last: null }, (second * 1000) as Instant)
       .length > 0

@@ -20,7 +20,10 @@ const WINDOW_MS = 300_000
 const LOOP_CRASHES = 3
 const QUIET_MS = 30_000
 
-/** After the crash of one backend the postmaster restarts all its children, often between two cycles: the checkpointer is a new one. */
+/**
+ * Records that the server runs, and counts a crash if the same postmaster has a new checkpointer. After the crash of a backend the postmaster
+ * restarts all its children, often unseen between two cycles.
+ */
 export function seenRunning(before: Crashes, seen: Observation): Crashes {
   const last = { startTime: seen.postmasterStartTime, checkpointerPid: seen.activity?.checkpointerPid ?? null }
   const earlierPid = before.last?.startTime === last.startTime ? before.last.checkpointerPid : null
@@ -32,7 +35,10 @@ export function seenDown(before: Crashes, now: Instant, isPlanned: boolean): Cra
   return { ...before, at: [...recent(before, now), ...(before.last && !isPlanned ? [now] : [])], last: null }
 }
 
-/** A server that crashes again before a cycle has seen it run looks like one long start, but its children change. */
+/**
+ * Records that the server is starting, and counts a crash if its startup process or checkpointer was replaced. Otherwise a server that crashes
+ * again before any cycle has seen it run would look like one long start.
+ */
 export function seenStarting(before: Crashes, seen: StartingProcesses, now: Instant): Crashes {
   const known = before.starting?.postmaster === seen.postmaster ? before.starting : seen
   const starting = {

@@ -4,7 +4,7 @@ import { LongActions } from '../long-action.ts'
 import { unlessDiskHangs } from './disk-wait.ts'
 
 for (const stillHangs of [true, false]) {
-  test(`a step that ends on a disk that ${stillHangs ? 'still hangs backs off' : 'is back wakes the loop at once'}`, async (t) => {
+  test(`when a step of the cycle that hung on the disk ends, the loop is woken ${stillHangs ? 'after 1 s if the disk still hangs' : 'at once if the disk works again'}`, async (t) => {
     const pauses: number[] = []
     const clock = {
       now: () => 0,

@@ -36,9 +36,10 @@ export function hasSynchronousCommits({
 }
 
 /**
- * Wakes the loop while a test write is late, because `loop_wait` may be longer than the whole timeout. It asks no DCS, and decides nothing.
+ * Wakes the loop while a test write is late, because `loop_wait` may be longer than the whole stall timeout. It does not use the DCS, and leaves
+ * all decisions to the cycle.
  * @param asleep aborts when the next cycle begins
- * @param signal for queries, whose cancellation would close the connection
+ * @param signal cancels the queries. They do not use `asleep`, because cancelling a query closes its connection.
  */
 export async function watchDiskBetweenCycles(
   ha: Pick<Ha, 'name' | 'memory' | 'clock' | 'sql' | 'probes' | 'wake'>,

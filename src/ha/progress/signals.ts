@@ -22,18 +22,18 @@ export interface Standstill {
 
 /** What a primary hears from its standbys. */
 export interface Replies {
-  /** One mark for each standby, which changes with every reply. */
+  /** For each standby, a string that changes with every reply from it. */
   readonly marks: readonly string[]
   /** The time of the last sign that other hosts reach this server. */
   readonly since: Instant
-  /** No standby has all the WAL, so a reply is due at once. */
+  /** No standby has all the WAL, so a healthy standby would reply at once. */
   readonly isOwed: boolean
   /** Whether the other members could connect to this primary; `null`: not asked since the last reply. */
   readonly peers: 'reach' | 'fail' | null
   readonly clients: { readonly nextXid: string; readonly mark: string } | null
-  /** The number of cycles since the last reply that found that a transaction had ended. */
+  /** In how many cycles since the last reply of a standby the next transaction ID had advanced. */
   readonly commitSamples: number
-  /** Clients may have committed since the last reply: a failover would lose that. */
+  /** Clients may have committed since the last reply of a standby, and a failover would lose those commits. */
   readonly hasServed: boolean
 }
 

@@ -167,7 +167,7 @@ function synchronous(config: JsonObject = {}, seen: Partial<Observation> = {}): 
   return p
 }
 
-test('a stall timeout of 5 s needs fast failover, and commits that wait for a standby', async () => {
+test('a primary_stall_timeout of 5 s is raised to 20 s unless fast failover is on and commits wait for a synchronous standby', async () => {
   assert.equal(await synchronous().run(60), 8)
   assert.equal(await synchronous({ fast_failover: false }).run(60), 20)
   assert.equal(await synchronous({ synchronous_mode: false }).run(60), 20)
@@ -176,7 +176,7 @@ test('a stall timeout of 5 s needs fast failover, and commits that wait for a st
   assert.equal(await synchronous({}, { synchronousStandbyNames: '' }).run(12), null)
 })
 
-test('with a stall timeout of 5 s a test write gets that whole time, even if the previous cycle saw a read and no WAL was written since', async () => {
+test('with a stall timeout of 5 s, the failover comes only after the test write to the disk has hung for the full 5 s, even if the previous cycle already saw a wait for I/O', async () => {
   const p = synchronous({ ttl: 30, loop_wait: 10 }, { commitsWaitFor: null })
   p.activity = { waitsForIo: true }
   await p.scene.cycle()
@@ -187,7 +187,7 @@ test('with a stall timeout of 5 s a test write gets that whole time, even if the
   assert.deepEqual([p.diskTests, hangMs], [1, 5000])
 })
 
-test('with a timeout of 5 s, other stalls than a hung disk get 20 s', async () => {
+test('with a stall timeout of 5 s, a stopped postmaster still causes a failover only after 20 s, because the short timeout is for a hung disk alone', async () => {
   const p = synchronous({ ttl: 30 }, { commitsWaitFor: null })
   Object.assign(p, { disk: PASSES, connection: HANGS, process: 'stopped' })
   assert.equal(await p.run(60), 20)
@@ -208,7 +208,7 @@ test('"too many clients" counts as an answer, so it is reported but never causes
   assert.deepEqual(stalls[1]?.detail, { cause: 'connections_full', forMs: 60_000 })
 })
 
-test('a primary that refuses every login because of its files fails over, but a refused password causes no failover', async () => {
+test('a primary whose logins fail because of a fault in its files fails over, but one that refuses a password does not', async () => {
   const p = new Primary({ primary_start_timeout: 0 })
   p.loginFault = 'other'
   assert.deepEqual([await p.run(60), p.causes, p.scene.did('restart')], [null, [], false])
@@ -216,7 +216,7 @@ test('a primary that refuses every login because of its files fails over, but a 
   assert.deepEqual([await p.run(60), p.causes, p.scene.did('restart')], [20, ['login_fails'], false])
 })
 
-test('lost shared memory causes one restart, except in a pause, and a failover if that does not help', async () => {
+test('when logins fail because shared memory is lost, the primary is restarted once and then fails over; in a pause the fault is only reported', async () => {
   const paused = Object.assign(new Primary({ pause: true }), { loginFault: 'shared memory' })
   assert.deepEqual([await paused.run(40), paused.causes, paused.scene.did('restart')], [null, ['login_fails'], false])
   const p = Object.assign(new Primary(), { loginFault: 'shared memory' })
@@ -229,7 +229,7 @@ test('any progress of the WAL restarts the stall timeout', async () => {
   assert.equal(await p.run(80, (second) => (p.scene.server.lsn = 1000 + Math.floor(second / 18))), null)
 })
 
-test('a probe that cannot run is reported, and does not confirm a stall', async () => {
+test('a disk probe that cannot be started is reported, and stalled WAL then causes no failover', async () => {
   const p = new Primary().hangDisk()
   p.disk = Promise.resolve({ kind: 'unavailable', reason: 'spawn dd ENOENT' })
   assert.equal(await p.run(60), null)
@@ -247,7 +247,7 @@ for (const [process, leader, seconds] of [
   ['sleeping', 'pending', 40],
   ['running', 'failed', 40],
 ] as const)
-  test(`a silent postmaster that is ${process}, with the peers' probe ${leader}, fails over after ${seconds} s`, async () => {
+  test(`a primary that answers no connection fails over after ${seconds} s if its postmaster process is ${process} and the other members' probe of it is "${leader}"`, async () => {
     const p = new Primary({ primary_start_timeout: 40, primary_stall_timeout: 20 })
     Object.assign(p, { connection: HANGS, process }).peers.leader = leader
     assert.equal(await p.run(60), seconds)
@@ -258,9 +258,9 @@ for (const [title, each, seconds] of [
   ['autovacuum commits once', (at: number) => ({ nextXid: `${at > 5}` }), 20],
   ['a local monitor reads', (at: number) => ({ clientMark: `${at}` }), 20],
   ['a client commits once', (at: number) => ({ nextXid: `${at > 5}`, clientMark: `${at > 5}` }), null],
-  ['sessions too short to be seen commit', (at: number) => ({ nextXid: `${at}` }), null],
+  ['transaction IDs advance although no client session is seen', (at: number) => ({ nextXid: `${at}` }), null],
 ] as const)
-  test(`a primary that no member reaches ${seconds ? 'fails over' : 'stays'} when ${title}`, async () => {
+  test(`a primary that no other member can connect to ${seconds ? 'fails over' : 'keeps its role'} when ${title}`, async () => {
     const p = new Primary()
     p.peers.leader = 'failed'
     assert.equal(await p.run(60, (second) => (p.activity = each(second))), seconds)
@@ -275,19 +275,19 @@ test('a candidate with a hung disk blocks the failover, also for a while after i
   assert.equal(await p.run(40), 10)
 })
 
-test('a candidate that cannot test its disk takes over only after primary_start_timeout', async () => {
+test('a stalled primary fails over to a candidate that cannot test its own disk only after primary_start_timeout', async () => {
   const p = new Primary({ primary_start_timeout: 40, primary_stall_timeout: 20 }).hangDisk()
   p.peers.candidate = 'unavailable'
   assert.equal(await p.run(60), 40)
 })
 
-test('without a candidate the primary keeps the lock', async () => {
+test('a stalled primary keeps the lock if no other member can take over', async () => {
   const p = new Primary().hangDisk()
   p.scene.peers.clear()
   assert.deepEqual([await p.run(40), p.blockedBy], [null, 'no_candidate'])
 })
 
-test('a second stall within 10 minutes fails over only when the 10 minutes have passed', async () => {
+test('a stalled primary does not fail over until 10 minutes after the last failover that a stall caused', async () => {
   const p = new Primary().hangDisk()
   p.scene.keys.set('status', printJson({ optime: 1000, stall_failover_at: p.scene.wallMs / 1000 - 60 }))
   assert.deepEqual([await p.run(40), p.blockedBy], [null, 'rate_limit'])
@@ -302,7 +302,7 @@ test('time in which the agent did not run does not count toward the stall timeou
   assert.equal(await p.run(40), 6)
 })
 
-test('the stall rule also ends a demotion that hangs', async () => {
+test('a primary whose demotion for a switchover hangs on the disk fails over after the stall timeout', async () => {
   const p = new Primary().hangDisk()
   p.scene.server.state = 'stopping'
   const hang = (signal: AbortSignal) => new Promise((resolve) => signal.addEventListener('abort', resolve))
@@ -359,7 +359,7 @@ test('a crash loop that the disk does not explain causes no failover', async () 
   }
 })
 
-test('the disk space that a crash frees does not postpone the failover, but a repair does', async () => {
+test('a crash loop on a full disk still fails over if a crash leaves the disk only almost full, but not if the disk has room again', async () => {
   assert.equal(await crashing(new Primary(), 60, (second) => (second < 12 ? NO_INODES : ALMOST_FULL)), 14)
   assert.equal(await crashing(new Primary(), 60, (second) => (second < 12 ? NO_INODES : null)), null)
 })
@@ -382,13 +382,13 @@ test('in asynchronous mode a crash loop fails over only at a moment when a succe
   }
 })
 
-test('in synchronous mode a crash loop fails over at the deadline, because no commit is unreplicated', async () => {
+test('in synchronous mode a crash loop on a full disk fails over when the stall timeout ends, because the synchronous standby has every commit', async () => {
   const p = Object.assign(new Primary({ synchronous_mode: true }), { seen: { synchronousStandbyNames: 'b' } })
   p.scene.keys.set('sync', printJson({ leader: 'a', sync_standby: 'b', quorum: 0 }))
   assert.equal(await crashing(p, 60, () => NO_INODES), 24)
 })
 
-/** An asynchronous primary whose crash loop is past half of its timeout, and which no standby has reached. */
+/** An asynchronous primary that has been in a crash loop on a full disk for 40 s. It has not failed over, because no standby streams from it. */
 async function unreplicatedLoop(config: JsonObject = {}): Promise<Primary> {
   const p = Object.assign(new Primary({ primary_start_timeout: 1e9, primary_stall_timeout: 20, ...config }), {
     seen: { walSenders: [] },
@@ -411,14 +411,14 @@ for (const timeout of [20, 30, 60])
     assert.equal(await p.run(120), timeout - 2)
   })
 
-test('a server that answers only between two cycles does not count as having stayed down', async () => {
+test('a crash loop without a streaming standby causes no failover if the server is starting at each cycle but still answers queries in between', async () => {
   const p = await unreplicatedLoop()
-  // Each poll meets a crash, so each cycle begins with a server that is starting.
+  // The agent's regular check always finds the server just after a crash, so each cycle begins in the state `starting`.
   p.scene.server.state = 'starting'
   assert.equal(await p.run(60), null)
 })
 
-test('a server that stays in crash recovery is asked once in a cycle, because each login is logged', async (t) => {
+test('a cycle does not keep polling a server that stays in crash recovery, because PostgreSQL logs each refused login', async (t) => {
   const p = await unreplicatedLoop()
   stayDown(p)
   const observe = t.mock.method(p.scene.ha.sql, 'forgetObservation')
@@ -427,7 +427,7 @@ test('a server that stays in crash recovery is asked once in a cycle, because ea
   assert.deepEqual([observe.mock.callCount(), p.scene.nowMs - before], [2, 0])
 })
 
-test('in asynchronous mode a crash loop announces a time for its failover only while the server is down', async () => {
+test('in asynchronous mode the countdown to the failover of a crash loop is reported only while the server is down', async () => {
   const early = new Primary()
   await crashing(early, 12, () => NO_INODES)
   const p = await unreplicatedLoop()
@@ -438,7 +438,7 @@ test('in asynchronous mode a crash loop announces a time for its failover only w
   assert.equal(progressVerdict(p.scene.ha).failover?.inMs, 18_000)
 })
 
-test('a streaming successor does not shorten the least time between two failovers after a stall', async () => {
+test('a crash loop does not fail over within 10 minutes of the last failover that a stall caused, even if a successor streams', async () => {
   const p = new Primary()
   p.scene.keys.set('status', printJson({ optime: 1000, stall_failover_at: p.scene.wallMs / 1000 - 595 }))
   assert.equal(await crashing(p, 18, () => NO_INODES), null)
@@ -446,7 +446,7 @@ test('a streaming successor does not shorten the least time between two failover
   assert.equal(await crashing(p, 2, () => NO_INODES), 0)
 })
 
-test('a handover that the DCS does not record is not repeated without a backoff', async () => {
+test('if the time of a failover for a crash loop cannot be written to the DCS, the failover is postponed and the next attempt is delayed', async () => {
   const p = new Primary()
   p.scene.ha.dcs.writeStatus = async () => ({ kind: 'unknown', reason: 'no space' })
   assert.equal(await crashing(p, 16, () => NO_INODES), null)
@@ -454,13 +454,13 @@ test('a handover that the DCS does not record is not repeated without a backoff'
   assert.equal(p.scene.ha.alarm.at, p.scene.nowMs)
 })
 
-test('commits that wait for a standby are only reported', async () => {
+test('commits that wait for a synchronous standby are reported as a stall, but cause no failover', async () => {
   const p = new Primary({ primary_start_timeout: 0 })
   p.seen = { commitsWaitFor: 'standby' }
   assert.deepEqual([await p.run(40), p.causes], [null, ['commits_wait']])
 })
 
-test('a replay that waits for a lock is stuck; a delayed one is not', async () => {
+test('a standby reports replay_stuck if its replay waits for a relation lock, but not if it waits for recovery_min_apply_delay', async () => {
   const p = new Primary()
   Object.assign(p.scene.leader('b').server, { role: 'replica', inRecovery: true })
   Object.assign(p, { seen: { receivedLsn: lsn(5000) }, activity: { startupWait: 'RecoveryApplyDelay' } })

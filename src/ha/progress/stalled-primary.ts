@@ -84,7 +84,8 @@ async function planFailover(
   const waiting = { ...before, at: null, blockedBy: null, isDue: false }
   if (settings.primaryStallTimeoutMs === 0) return { ...waiting, blockedBy: 'disabled' }
   if (settings.paused) return { ...waiting, blockedBy: 'paused' }
-  // Shared storage does not come back for all members in the same moment, so a candidate's hung disk blocks the failover for this much longer.
+  // Shared storage does not recover for all members at the same moment. So after a candidate's disk was last seen hanging, the failover waits
+  // this much longer, in case the primary's disk recovers too.
   const graceMs = (deadline.quickMs ?? settings.primaryStallTimeoutMs) / 2
   const cycleMs = deadline.quickMs === null ? settings.loopWaitMs : QUICK_LOOK_MS
   const sharedUntil = later(before.sharedAt ?? LONG_AGO, graceMs + cycleMs)
@@ -113,9 +114,9 @@ async function planFailover(
 }
 
 /**
- * Each crash disconnects the standbys, and they try again only after `wal_retrieve_retry_interval`. An asynchronous primary acknowledges
- * commits meanwhile, and may soon stay down for good. So it hands over at the first moment at which a successor streams, even before the
- * deadline. Without such a moment it is replaced only when it has stayed down, like a lost primary.
+ * Polls briefly for a successor that streams from an asynchronous primary in a crash loop. Each crash disconnects the standbys, which try again
+ * only after `wal_retrieve_retry_interval`. The primary acknowledges commits meanwhile, and may soon stay down for good. So it fails over as
+ * soon as a successor streams, even before the deadline. If none ever does, it is replaced only once it has stayed down.
  */
 async function awaitStreamingSuccessor(c: Planner): Promise<boolean> {
   const [successors, nameOf] = [successorsToAsk(c).map(({ name }) => name), memberNames(c)]

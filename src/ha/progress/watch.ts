@@ -37,7 +37,7 @@ const WATCHED: readonly InstanceState[] = ['running', 'stopping', 'restarting', 
 const CONNECTION_PAUSE_MS = 10_000
 /** The pause between two test logins. It is a little less than the default `loop_wait`, so that every cycle makes one by default. */
 const LOGIN_PAUSE_MS = 9000
-/** A cycle that comes later than this after its time means that the agent did not run. */
+/** If a cycle begins more than this much later than planned, the agent itself is taken to have been frozen. */
 const LATE_CYCLE_MS = 8000
 const OUTAGE_TEST_MS = 3000
 const OUTAGE_TEST_PAUSE_MS = 10_000

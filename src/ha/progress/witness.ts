@@ -8,10 +8,10 @@ const ASK_MS = 2000
 /** The time limit of a probe. It fits into the shortest `retry_timeout`, which is the time limit of the member that asks. */
 const ANSWER_MS = 700
 const POLL_MS = 20
-/** A passed test write stays valid for this time, and one that takes this long has failed. */
+/** The result of a test write is reused for this long. A test write that has been running for this long counts as failed. */
 const DISK_MS = 5000
 
-/** Has other members run a probe. Answers come in the order of `members`. */
+/** Asks other members to run a probe: a connection to the leader, or a test of their own disk. The answers are in the order of `members`. */
 export function askWitnesses(
   c: Pick<Cycle, 'clock' | 'memory' | 'signal' | 'peers'>,
   members: readonly PeerAddress[],
@@ -53,7 +53,7 @@ async function reachLeader({ clock, memory, probes }: WitnessScope, signal: Abor
 }
 
 async function testCandidate({ clock, memory, probes }: WitnessScope, signal: AbortSignal): Promise<ProbeAnswer> {
-  // A stuck replay is no objection: a promotion ends the sessions that block it.
+  // A stuck replay does not disqualify this candidate, because a promotion terminates the sessions that block replay.
   if (memory.progress.stalls.some(({ cause }) => cause === 'not_responding' || cause === 'login_fails')) return 'failed'
   const deadline = later(clock.now(), ANSWER_MS)
   for (let readings = probes.read(); readings !== null; readings = probes.read()) {

@@ -30,24 +30,24 @@ function meanwhile(s: Scene, change: () => unknown): void {
   s.ha.clock.sleep = async () => void change()
 }
 
-test('the sessions that block replay are terminated on a standby that commits wait for', async () => {
+test('in strict mode, sessions that block replay are terminated on a standby that does not stream while the leader has no other standby', async () => {
   for (const wait of ['RecoveryConflictSnapshot', 'RecoveryConflictTablespace', 'relation', 'BufferPin'])
     assert.equal(await terminates(blocked(wait)), true, wait)
 })
 
-test('blocking sessions are terminated on the winner in the cycle that begins its promotion, in any mode', async () => {
+test('the winner of an election terminates sessions that block its replay in the cycle that begins its promotion, even in asynchronous mode', async () => {
   const s = blocked().config({}).leader('a')
   s.remembers('lease', { taken: true })
   assert.deepEqual([await terminates(s), s.did('promote')], [true, true])
 })
 
-test('a standby whose WAL receiver still waits for the lost primary counts as not streaming', async () => {
+test('sessions that block replay are also terminated on a standby whose WAL receiver is still connected to the former primary', async () => {
   const s = blocked().leader('c').peer('c', { lacksStandby: true })
   s.server.streams = true
   assert.equal(await terminates(s), true)
 })
 
-test('a replay backlog is checked again soon, and a replay without a wait event counts as blocked only on PostgreSQL 12', async () => {
+test('a standby with WAL left to replay is checked again soon, and a replay without a wait event counts as blocked only on PostgreSQL 12', async () => {
   for (const version of [120000, 130000]) {
     const s = blocked(null, { replayedLsn: 900 as Observation['replayedLsn'] })
     s.server.version = version
@@ -60,7 +60,7 @@ const SPARED: Readonly<Record<string, (s: Scene) => unknown>> = {
   'in a pause': (s) => s.config({ ...STRICT, pause: true }),
   'in asynchronous mode': (s) => s.config({}),
   'in a standby cluster': (s) => s.config({ ...STRICT, standby_cluster: { host: 'far' } }),
-  'if the leader has its standbys': (s) => s.peer('b'),
+  'if the leader already has the synchronous standbys that it needs': (s) => s.peer('b'),
   'if the leader does not answer': (s) => s.peers.delete('b'),
   'with the tag nosync': (s) => (s.tags = { nosync: true }),
   'on a cascading replica': (s) => (s.tags = { replicatefrom: 'c' }),

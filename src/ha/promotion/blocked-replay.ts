@@ -31,7 +31,7 @@ const LOOK_MS = 500
 const CONFLICT = /^(RecoveryConflict|relation$|Buffer(Pin|Cleanup)$|ProcSignalBarrier$)/
 const RESTING = /^Recovery(?!Conflict)/
 
-/** Runs in each cycle of every member. */
+/** Terminates the sessions that block this standby's replay, if commits wait for that replay. It runs in each cycle of every member. */
 export async function freeReplayForCommits(c: Scope): Promise<void> {
   const { settings, clock, sql } = c
   const isBusy = (c.actions.running?.kind ?? 'promote') !== 'promote'
@@ -71,7 +71,10 @@ function dependentLeader(c: Scope): Member | null {
   return upstream && upstreamName(upstream) === leader?.name ? leader : null
 }
 
-/** A WAL receiver goes on calling itself `streaming` while a lost primary is silent. */
+/**
+ * Whether this standby streams from `leader`. The sender's address is compared, because a WAL receiver still reports `streaming` while it waits
+ * for a lost primary.
+ */
 function streamsFrom({ walReceiver }: Observation, leader: Member): boolean {
   const { host, port } = memberAddress(leader)
   const sender = walReceiver?.status === 'streaming' ? walReceiver.sender : null

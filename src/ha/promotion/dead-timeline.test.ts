@@ -48,7 +48,7 @@ test('a replica whose rewind user has a wrong password reports that, with the na
   assert.equal(s.log.filter((line) => line.startsWith('ERROR This member cannot follow')).length, 1)
 })
 
-test('a replica that has diverged where pg_rewind is off or missing says what is in the way', async () => {
+test('a diverged replica that cannot be rewound reports its timeline, its position and that use_pg_rewind is off', async () => {
   const s = leftAt900(1000)
   s.server.canRewind = false
   await s.cycle()
@@ -64,7 +64,7 @@ test('after an ordinary failover no problem is reported for a replica that has y
   assert.deepEqual(s.problems.list, [])
 })
 
-test('a server that does not start for another reason is not said to have diverged', async () => {
+test('a server that fails to start for a reason other than divergence is not reported as diverged', async () => {
   for (const [obstacle, told] of [
     ['pg_controldata: error: could not read file: Input/output error', /^a disk error .* kernel log$/],
     ['use_pg_rewind is off', /^$/],

@@ -21,7 +21,7 @@ const SHORT_REASON_MAX = 80
  * take in the problem's text.
  */
 const LOGIN_REASON_MAX = 145
-/** The problem's text needs these words; the log line has them already. */
+/** A prefix for the problem's text. It is removed for the log line, which begins with similar words of its own. */
 const CANNOT_FOLLOW = 'it cannot follow the leader: '
 const DISK_ERROR = /input\/output error|i\/o error|read-only file system|no space left|structure needs cleaning/i
 

@@ -5,8 +5,8 @@ import { plannedTime } from '../requests/orders.ts'
 import { type Cycle, inStore } from '../world.ts'
 
 /**
- * Whether this primary's timeline is still missing from the `history` key. Until that key says where the timeline began, an old primary's diverged
- * WAL would count as progress on it.
+ * Whether this primary's timeline is still missing from the `history` key. Until that key says at which LSN the timeline began, an election
+ * would take an old primary's diverged WAL for WAL that the cluster has too.
  */
 export function lacksTimeline({ history }: Cycle['view'], seen: Observation): boolean {
   return !seen.inRecovery && seen.timeline > Math.max(1, clusterTimeline(history))

@@ -6,7 +6,7 @@ for (const [frozenMs, isPromoted] of [
   [29_999, true],
   [30_000, false],
 ] as const) {
-  test(`a winner whose agent is frozen for ${frozenMs} ms of its 30 s lease, after all checks, is ${isPromoted ? '' : 'not '}promoted`, async () => {
+  test(`an election winner whose agent freezes just before the promotion, until ${frozenMs} ms into its 30 s lease, is ${isPromoted ? '' : 'not '}promoted`, async () => {
     const s = new Scene().leader(null)
     const wonAt = s.nowMs
     const { actions } = s.ha

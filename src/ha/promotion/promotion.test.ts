@@ -17,7 +17,7 @@ function reservations(s: Scene): number[] {
   return taken
 }
 
-test('a pre_promote script that refuses uses up no timeline number', async () => {
+test('a promotion that the pre_promote script rejects reserves no timeline number', async () => {
   const s = new Scene().leader(null)
   s.server.prePromoteScript = 'fails'
   const taken = reservations(s)
@@ -27,7 +27,7 @@ test('a pre_promote script that refuses uses up no timeline number', async () =>
   assert.ok(!s.did('promote'))
 })
 
-test('a pre_promote script is asked once for each promotion, and the next cycle promotes', async () => {
+test('the pre_promote script runs once, and if it succeeds the next cycle promotes the server', async () => {
   const s = new Scene().leader(null)
   s.server.prePromoteScript = 'passes'
   const taken = reservations(s)
@@ -39,7 +39,7 @@ test('a pre_promote script is asked once for each promotion, and the next cycle 
   assert.deepEqual(taken, [2])
 })
 
-test('the result of a pre_promote script counts only until the member loses the lock', async () => {
+test('the pre_promote script runs again if the member loses the lock and wins it again', async () => {
   const s = new Scene().leader(null)
   s.server.prePromoteScript = 'passes'
   await s.cycle()
@@ -66,11 +66,11 @@ const NOT_PROMOTED: Readonly<Record<string, (s: Scene) => unknown>> = {
     s.config({ synchronous_mode: true }).keys.set('sync', '{"leader":"b","sync_standby":"a"}')
     Object.assign(s.ha.dcs, { writeSync: async () => ({ kind: 'refused', reason: 'another member wrote it' }) })
   },
-  'the pre_promote script says no': (s) => Object.assign(s.server, { prePromoteScript: 'fails' }),
+  'the pre_promote script fails': (s) => Object.assign(s.server, { prePromoteScript: 'fails' }),
 }
 
 for (const [because, arrange] of Object.entries(NOT_PROMOTED)) {
-  test(`the fence does not end a standby that had the lock and was not promoted: ${because}`, async () => {
+  test(`the fence is off for a standby that has lost the lock without being promoted, because ${because}`, async () => {
     const s = new Scene().leader(null)
     arrange(s)
     await s.cycle()
@@ -92,8 +92,8 @@ test('the fence is on for the promotion that follows a pre_promote script', asyn
 })
 
 const FAILED_REQUESTS: readonly (readonly [string, Partial<Scene['server']>, isFenced: boolean])[] = [
-  ['is off if the request never reached the standby', {}, false],
-  ['stays on if PostgreSQL got the request', { role: 'promoted' }, true],
+  ['is off if the promotion request never reached PostgreSQL', {}, false],
+  ['stays on if PostgreSQL got the promotion request', { role: 'promoted' }, true],
   ['stays on if PostgreSQL does not show that it is still a standby', { reachable: false }, true],
 ]
 
@@ -124,7 +124,7 @@ for (const [order, request] of Object.entries({
   failover: { member: 'a' },
   switchover: { leader: 'b', member: 'a' },
 })) {
-  test(`a ${order} in a pause goes on after a restartpoint has held up the promotion`, async () => {
+  test(`a ${order} in a pause whose promotion was postponed by a pending reload of synchronous_standby_names promotes in the next cycle`, async () => {
     const s = new Scene().config({ pause: true, synchronous_mode: true, synchronous_mode_strict: true })
     s.leader(null).request(request).keys.set('sync', '{"leader":"b","sync_standby":"a"}')
     const observe = s.ha.sql.observe.bind(s.ha.sql)
@@ -144,7 +144,7 @@ for (const [script, rule] of [
   ['passes', 'promote-with-lock'],
   ['fails', 'paused-lock-removed-not-primary'],
 ] as const) {
-  test(`a failover in a pause obeys a pre_promote script that ${script}`, async () => {
+  test(`a manual failover in a pause promotes the candidate only if the pre_promote script succeeds (here it ${script})`, async () => {
     const s = new Scene().config({ pause: true }).leader(null).request({ member: 'a' })
     s.server.prePromoteScript = script
     await s.cycle()
@@ -152,7 +152,7 @@ for (const [script, rule] of [
   })
 }
 
-test('a request in a pause promotes once: a server that the DBA makes a standby again gives the lock back', async () => {
+test('after a manual failover in a pause, a server that the DBA makes a standby again releases the lock and is not promoted a second time', async () => {
   const s = new Scene().config({ pause: true }).leader(null).request({ member: 'a' })
   assert.equal((await s.cycle()).rule, 'promote-by-acquiring')
   s.server.role = 'replica'

@@ -42,7 +42,8 @@ export async function seekPromotion(c: Cycle, { lock }: Facts): Promise<CycleRes
   const clearance = await getClearance(c, lock)
   const begun = result(lock === 'won' ? 'promote-by-acquiring' : 'promote-with-lock')
   if (clearance.next === 'promote') {
-    // A promotion that keeps failing must run into `primary_start_timeout`, from which the wait for standbys is exempt.
+    // The wait for the standbys is ended here. `primary_start_timeout` does not apply during that wait, and must apply to a promotion that keeps
+    // failing.
     endCatchUp(c)
     forgetTimeline(c.memory)
     notePromoting(c.memory, c.clock.now())

@@ -8,7 +8,11 @@ import { Scene } from '../testing/scene.ts'
 const MB = 2 ** 20
 const END = 1000 * MB
 
-/** A switchover to `b`. @returns when the primary was stopped, in milliseconds after the request */
+/**
+ * Runs a switchover to `b`.
+ * @param lagMb for each standby, its replay lag in MB as a function of the time since the request
+ * @returns when the primary was stopped, in milliseconds after the request
+ */
 async function stoppedAfter(lagMb: Readonly<Record<string, (ms: number) => number>>): Promise<number> {
   const s = new Scene()
     .primary()
@@ -34,7 +38,7 @@ async function stoppedAfter(lagMb: Readonly<Record<string, (ms: number) => numbe
   return stoppedAt - since
 }
 
-test('the primary takes writes until the candidate has replayed what it received', async () => {
+test('in a switchover the primary is stopped only when the candidate has replayed the WAL that it has received', async () => {
   assert.equal(await stoppedAfter({ b: (ms) => 300 - ms / 10 }), 3000)
   assert.equal(await stoppedAfter({ b: () => 0, c: () => 300 }), 0, 'another replica does not count')
 })

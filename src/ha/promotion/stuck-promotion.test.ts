@@ -17,20 +17,20 @@ async function promoting(each: (s: Scene) => unknown): Promise<{ readonly s: Sce
   return { s, rule }
 }
 
-test('a stuck promotion is first unblocked, then handed to a member with the same WAL', async () => {
+test('when a promotion makes no progress, the agent first tries to unblock replay, and then stops the server and releases the lock for a member with the same WAL', async () => {
   const { s, rule } = await promoting(() => {})
   assert.equal(rule, 'stuck-promotion-handed-over')
   const steps = s.calls.filter((call) => /^(unblock|stop|release)/.test(call))
   assert.deepEqual([...new Set(steps)], ['unblock replay', 'stop immediate', 'release'])
 })
 
-test('a promotion whose replay moves is left alone', async () => {
+test('a slow promotion is not interrupted while its replay advances', async () => {
   const { s, rule } = await promoting(({ server }) => server.lsn++)
   assert.deepEqual([rule, s.did('unblock replay')], ['leader-with-lock', false])
 })
 
 const KEPT: Readonly<Record<string, (s: Scene) => unknown>> = {
-  'the other member lacks one byte': (s) => s.peer('b', { lsn: lsn(999) }),
+  'the only other member has one byte less WAL': (s) => s.peer('b', { lsn: lsn(999) }),
   'primary_stall_timeout is 0': (s) => s.config({ primary_stall_timeout: 0 }),
   'this member has just handed over another stuck promotion': (s) =>
     s.remembers('promotion', { handedOverAt: 900_000 as Instant }),

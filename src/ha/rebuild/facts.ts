@@ -52,8 +52,8 @@ export function walWanted(c: FactScope, seen: Observation | null): WalSearchRequ
 }
 
 /**
- * Whether the leader's server has every commit of this member. This is stricter than `reinit`. Diverged commits fail the test although they
- * could be saved, and so does WAL that is received but not replayed, if the leader's WAL ends before it.
+ * Whether the leader's server provably has every commit of this member. This check is stricter than that of `reinit`. It fails for diverged
+ * commits, although they could be saved. It also fails if this member has received WAL, even unreplayed, beyond the end of the leader's WAL.
  */
 export async function proveData(
   c: FactScope,
@@ -90,8 +90,8 @@ export function rebuildFacts(c: FactScope, { end }: WalSearchRequest, wal: Remov
 }
 
 /**
- * What `status` says about a standby that does not stream although no WAL is missing. A start may take long for good reasons, and so may the
- * replay of an archive.
+ * What `status` says about a standby that does not stream although its sources have not removed the WAL that it needs. Nothing is reported while
+ * the standby is starting or can get that WAL from the archive, because both may take long for good reasons.
  */
 export function otherCause(
   { end }: WalSearchRequest,

@@ -4,7 +4,7 @@ import { Scene } from '../testing/scene.ts'
 
 const NO_STREAM = { streams: false, walSearch: { kind: 'offered', by: 'b' } }
 
-/** The search for the missing WAL runs beside the first cycle, and wakes the second. */
+/** Lets 31 s pass and runs two cycles. The first begins a background search for the WAL that the replica lacks, and the second reports its result. */
 async function waitAndSearch(s: Scene): Promise<void> {
   s.nowMs += 31_000
   await s.cycle()
@@ -27,7 +27,7 @@ test('a replica that gets no WAL from a running leader for a long time reports t
   assert.deepEqual(s.problems.list, [])
 })
 
-test('a replica that must not stream, or has no leader, does not report missing WAL', async () => {
+test('a replica that has the tag nostream, or has no leader, does not report that it gets no WAL', async () => {
   for (const scene of [(s: Scene) => Object.assign(s.leader('b'), { tags: { nostream: true } }), (s: Scene) => s]) {
     const s = new Scene()
     s.tags = { nofailover: true }
@@ -39,7 +39,7 @@ test('a replica that must not stream, or has no leader, does not report missing 
   }
 })
 
-test('a replica that waits for its apply delay is not told to make a new copy', async () => {
+test('a replica that does not stream while it waits for recovery_min_apply_delay reports no problem', async () => {
   const s = new Scene().leader('b')
   Object.assign(s.server, NO_STREAM)
   const seen = await s.ha.sql.observe(new AbortController().signal)

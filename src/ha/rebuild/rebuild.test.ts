@@ -42,7 +42,7 @@ const changes = (s: Scene): string[] => s.calls.filter((call) => /^(stop|rewind|
 const claim = (s: Scene): unknown => (parseJson(s.keys.get('members/a') ?? '') as JsonObject)['rebuild_claim']
 const REBUILT = ['stop immediate', 'set data aside as replaced', 'clone']
 
-test('a replica whose WAL is gone sets its data aside and is copied, also while it is starting', async () => {
+test('a running or starting replica that needs WAL which the leader has removed sets its data aside and makes a new copy', async () => {
   for (const state of ['running', 'starting']) {
     const s = stuck()
     Object.assign(s.server, { state })
@@ -57,56 +57,76 @@ test('a replica whose WAL is gone sets its data aside and is copied, also while 
 const NO_PROOF = /Not rebuilt: it may hold the real data: nothing proves/
 const REFUSED: readonly (readonly [string, (s: Scene) => unknown, RegExp])[] = [
   ['the setting is off', (s) => s.config({}), /removed\)\. Not rebuilt: rebuild_replicas is off.*matriarchctl reinit$/],
-  ['a pause', (s) => s.config({ rebuild_replicas: true, pause: true }), /the cluster is paused$/],
+  ['the cluster is paused', (s) => s.config({ rebuild_replicas: true, pause: true }), /the cluster is paused$/],
   [
-    'a standby cluster',
+    'it is in a standby cluster',
     (s) => s.config({ rebuild_replicas: true, standby_cluster: { host: 'far' } }),
     /a standby cluster/,
   ],
-  ['a delay', (s) => (s.server.walSearch = { ...REMOVED, isDelayed: true }), /delayed replica/],
-  ['a silent archive', (s) => (s.server.walSearch = { ...REMOVED, archiveDoubt: 'down' }), /archive may have it: down/],
+  ['it is a delayed replica', (s) => (s.server.walSearch = { ...REMOVED, isDelayed: true }), /delayed replica/],
   [
-    'a refused login',
+    'the archive does not answer',
+    (s) => (s.server.walSearch = { ...REMOVED, archiveDoubt: 'down' }),
+    /archive may have it: down/,
+  ],
+  [
+    'the leader refuses its login',
     (s) => (s.server.walSearch = { kind: 'unknown', reason: 'b: no entry' }),
     /nothing shows.*no entry$/,
   ],
   [
-    'WAL that the leader still has',
+    'the leader still has the WAL that it needs',
     (s) => (s.server.walSearch = { kind: 'offered', by: 'b' }),
     /although b has the WAL/,
   ],
-  ['more WAL than the leader', (s) => (s.server.rewindSource = leader(500)), /more WAL than the leader/],
-  ['diverged commits', (s) => (s.server.rewindSource = leader(5000, 900)), NO_PROOF],
-  ['an older timeline', (s) => (s.server.rewindSource = leader(5000, 2000)), NO_PROOF],
-  ['a silent leader', (s) => (s.server.rewindSource = { kind: 'unreachable', reason: 'no' }), NO_PROOF],
-  ['another system', (s) => (s.server.rewindSource = leader(5000, null, '7000000000000000002')), /identifier differs/],
-  ['unreadable WAL', (s) => (s.server.doubt = { kind: 'unreadable', evidence: 'a hole' }), /its WAL is unreadable/],
+  ['it has more WAL than the leader', (s) => (s.server.rewindSource = leader(500)), /more WAL than the leader/],
+  ['it has diverged from the leader', (s) => (s.server.rewindSource = leader(5000, 900)), NO_PROOF],
+  ['it is on an older timeline than the leader', (s) => (s.server.rewindSource = leader(5000, 2000)), NO_PROOF],
+  ['the leader does not answer', (s) => (s.server.rewindSource = { kind: 'unreachable', reason: 'no' }), NO_PROOF],
   [
-    'a start with WAL files beyond the leader',
+    'the leader has another system identifier',
+    (s) => (s.server.rewindSource = leader(5000, null, '7000000000000000002')),
+    /identifier differs/,
+  ],
+  [
+    'its own WAL is unreadable',
+    (s) => (s.server.doubt = { kind: 'unreadable', evidence: 'a hole' }),
+    /its WAL is unreadable/,
+  ],
+  [
+    'it is starting, and its WAL files may reach beyond the position of the leader',
     (s) => Object.assign(s.server, { state: 'starting', rewindSource: leader(1500) }),
     NO_PROOF,
   ],
   [
-    'WAL files of a later timeline',
+    'it has WAL files of a later timeline',
     (s) => (s.server.walSearch = { ...REMOVED, bound: { timeline: timeline(2), lsn: lsn(2000) } }),
     NO_PROOF,
   ],
-  ['the last copy of a slot', (s) => Object.assign(s.ha.slots, { states: { orders: 'ready' } }), /logical slot orders/],
   [
-    'a damaged primary',
+    'it has the last copy of a logical slot',
+    (s) => Object.assign(s.ha.slots, { states: { orders: 'ready' } }),
+    /logical slot orders/,
+  ],
+  [
+    'the primary has checksum failures',
     (s) => s.member('b', { problems: [{ code: 'checksum_failures', text: 'pages' }] }),
     /b has checksum failures/,
   ],
   [
-    'the rebuild of another member',
+    'another member is being rebuilt',
     (s) => s.member('c', { rebuild_claim: 1, state: 'creating replica' }),
     /c gets a new copy first/,
   ],
-  ['a new member', (s) => s.member('c', { role: 'uninitialized', state: 'stopped' }), /c gets a new copy first/],
+  [
+    'a new member is waiting for its first copy',
+    (s) => s.member('c', { role: 'uninitialized', state: 'stopped' }),
+    /c gets a new copy first/,
+  ],
 ]
 
 for (const [fault, arrange, told] of REFUSED)
-  test(`no rebuild with ${fault}, and the member says why`, async () => {
+  test(`a replica that gets no WAL is not rebuilt, and reports why, in this case: ${fault}`, async () => {
     const s = stuck()
     arrange(s)
     const text = await run(s, 12)
@@ -115,16 +135,16 @@ for (const [fault, arrange, told] of REFUSED)
     assert.equal(text.includes('reinit'), fault === 'the setting is off')
   })
 
-/** A rewound server whose source lacked the WAL from the fork on. */
+/** A rewound replica that can never become consistent, because the leader has removed the WAL that it needs from the fork point on. */
 function inconsistent(source: RewindSource): Scene {
   const s = stuck()
   Object.assign(s.server, { state: 'starting', walSearch: { ...REMOVED, blocksStart: true }, rewindSource: source })
   return s
 }
 
-test('a replica that can never become consistent is rebuilt without proof that the leader has its commits, and then its old data are kept', async () => {
+test('a replica that can never become consistent is rebuilt even without proof that the leader has its commits, but without that proof its old data are kept', async () => {
   for (const [what, source, fate] of [
-    ['the leader has changed since', leader(5000, 2000), 'kept'],
+    ['the leader is on a later timeline by now', leader(5000, 2000), 'kept'],
     ["an idle leader is still in the replica's last WAL segment", leader(1500), 'kept'],
     ['the leader has all its WAL', leader(5000), 'replaced'],
   ] as const) {
@@ -148,7 +168,7 @@ test('a replica that can never become consistent stays as it is if the leader ma
   }
 })
 
-test('copies that cannot start either do not fill the disk with kept data', async () => {
+test('if the new copy cannot become consistent either, no further copy is made until the replica has streamed, so that old data do not fill the disk', async () => {
   const s = inconsistent(leader(5000, 2000))
   const keptOnce = ['stop immediate', 'set data aside as kept', 'clone']
   let text = ''
@@ -186,7 +206,7 @@ test('a replica that did not receive the WAL while its source still had it is no
   assert.deepEqual(changes(s), [])
 })
 
-test('a replica that advances without streaming is left alone', async () => {
+test('a replica whose WAL position advances although it does not stream is not rebuilt', async () => {
   const s = stuck()
   for (let i = 0; i < 12; i++) {
     s.server.lsn++
@@ -195,7 +215,7 @@ test('a replica that advances without streaming is left alone', async () => {
   assert.deepEqual(changes(s), [])
 })
 
-test('a change during the checks before the copy calls the rebuild off', async () => {
+test('a rebuild is called off if its conditions change during the last checks before the copy, as by a pause, a new leader or WAL that arrives again', async () => {
   for (const meanwhile of [
     (s: Scene) => s.config({ rebuild_replicas: true, pause: true }),
     (s: Scene) => s.leader(null),
@@ -225,7 +245,7 @@ test('a rebuild after which the replica still gets no WAL is reported, and each 
   assert.deepEqual(changes(s), [...REBUILT, ...REBUILT])
 })
 
-test('a copy that cannot be made leaves the data, and backs off with its reason', async () => {
+test('if the trial base backup for a rebuild fails, the replica keeps its data and reports the reason', async () => {
   const s = stuck()
   Object.assign(s.ha.copies, { fateOfOldData: async () => ({ kind: 'refused', reason: 'a trial base backup failed' }) })
   assert.match(await run(s, 20), /rebuild 1 changed nothing \(a trial base backup failed\)/)

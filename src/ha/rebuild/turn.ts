@@ -26,7 +26,7 @@ function claimOf({ data }: Member): number | null {
   return typeof claim === 'number' ? claim : null
 }
 
-/** A member also copies after `reinit`, as a new member, and under Patroni. */
+/** Whether a member is making a copy or about to. That includes copies without a claim: after `reinit`, by a new member, and under Patroni. */
 function isCopying({ data }: Member): boolean {
   return data.state === 'creating replica' || data.role === 'uninitialized'
 }

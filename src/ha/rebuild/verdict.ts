@@ -9,7 +9,7 @@ import type { Turn } from './turn.ts'
 /** A standby whose next WAL segment its sources have removed. */
 export interface RebuildFacts {
   readonly wal: RemovedWal
-  /** The standby already stood at this very position before the WAL was removed, so its history may differ from the leader's. */
+  /** The standby was already stuck at this position while its source still had the WAL, so the real cause may be a diverged history. */
   readonly hadOtherCause: boolean
   readonly data: Proof
   readonly settings: Pick<ClusterSettings, 'rebuildsReplicas' | 'paused' | 'standbyCluster'>

@@ -22,7 +22,7 @@ function empty(settings: JsonObject = {}): { readonly s: Scene; readonly asked: 
 
 const OFFERS = { tags: { clonefrom: true } }
 
-test('postgres 5.1 the source of a copy is a random other replica that runs and has clonefrom, or else the leader', async () => {
+test('the source of a copy is a random other running replica with the tag clonefrom, or else the leader', async () => {
   const sources = async (scene: (s: Scene) => void, chance = 0): Promise<string> => {
     const { s } = empty()
     scene(s)
@@ -41,7 +41,7 @@ test('postgres 5.1 the source of a copy is a random other replica that runs and 
   assert.equal(await sources(two, 0.6), "trying to bootstrap from replica 'd'")
 })
 
-test('postgres 5.1 without a leader a member copies only with a method that needs no source, and only if no member is initializing', async () => {
+test('without a leader, an empty member makes a copy only with a method that needs no source, and only if no member is bootstrapping the cluster', async () => {
   const alone = async (initialize: string, works: boolean): Promise<string> => {
     const { s, asked } = empty()
     s.leader(null).keys.set('initialize', initialize)
@@ -58,7 +58,7 @@ test('postgres 5.1 without a leader a member copies only with a method that need
   assert.equal(await alone('', true), 'waiting for leader to bootstrap')
 })
 
-test('a copy that failed is removed and made anew by the next cycle', async () => {
+test('a failed copy is logged, its data directory is removed, and no server is started on it', async () => {
   const { s } = empty()
   Object.assign(s.ha.copies, { make: async () => false })
   await s.cycle()
@@ -67,7 +67,7 @@ test('a copy that failed is removed and made anew by the next cycle', async () =
   assert.ok(!s.did('start following'))
 })
 
-test('in a standby cluster copies are made by its methods, and its first member copies the remote primary', async () => {
+test('a standby cluster makes copies with standby_cluster.create_replica_methods, and its first member copies the remote primary', async () => {
   const standby = { standby_cluster: { host: 'far', port: 5433, create_replica_methods: ['archive'] } }
   const { s, asked } = empty(standby)
   await s.cycle()
@@ -124,7 +124,7 @@ test('a member with a site copies from a replica there, then from a leader there
   assert.equal(await source('west', 'west'), "trying to bootstrap from replica 'c'")
 })
 
-test('the files that a failed method has kept are removed only while the source still answers', async () => {
+test('the files that a failed copy has left behind are removed only if the source of the copy still answers', async () => {
   for (const copyObstacle of [null, 'connection refused']) {
     const { s } = empty()
     const make = async (): Promise<boolean> => {

@@ -18,7 +18,10 @@ export interface CloneSource {
   readonly text: string
 }
 
-/** A base backup fails at its end if its source was promoted meanwhile. */
+/**
+ * Whether the leader of a synchronous cluster has yet to be promoted. No copy begins then, because a base backup fails at its end if its source
+ * was promoted meanwhile.
+ */
 export function isPromotionAhead({ view, settings }: Pick<Cycle, 'view' | 'settings'>): boolean {
   return syncMode(settings) !== 'off' && leaderMember(view)?.data.role === 'replica'
 }
@@ -148,7 +151,7 @@ export async function cloneAndFollow(
 
 /**
  * Whether the files that a failed copy has left may be the last copy of the database. A method with `keep_data` may fail before it has
- * changed the old data. They then stay, and their marker keeps them from starting.
+ * changed the old data. Those files are then kept, and the marker of an unfinished copy prevents a start of PostgreSQL on them.
  */
 async function mayBeLastCopy(ha: CopyScope, source: Upstream | null, signal: AbortSignal): Promise<boolean> {
   if (!source || signal.aborted || (await ha.dataDirectory.look()).kind !== 'present') return false

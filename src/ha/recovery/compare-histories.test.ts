@@ -30,11 +30,11 @@ const CASES: readonly (readonly [
   ['a former primary whose last record cannot be read', 2, 190, false, 0, true],
   ['a former primary past the switch', 2, 200, false, 210, true],
   ['a member on a newer timeline than the leader', 4, 10, true, 0, true],
-  ['the same timeline', 3, 10_000, false, 0, false],
+  ['a former primary on the timeline of the leader', 3, 10_000, false, 0, false],
 ]
 
 for (const [title, on, at, inRecovery, end, needed] of CASES) {
-  test(`${title}: ${needed ? 'rewind' : 'follow'}`, () => {
+  test(`${title} ${needed ? 'needs a rewind' : 'can follow the leader without a rewind'}`, () => {
     const local = { timeline: timeline(on), lsn: lsn(at), inRecovery }
     assert.equal(compareHistories(local, LEADER, { history: null, checkpointEnd: lsn(end) }).needed, needed)
   })
@@ -60,16 +60,16 @@ const OWN_FILES: readonly (readonly [
   ['and no history file', null, 300, false],
   ['and a history file that only skips timeline numbers', [], 300, false],
   [
-    'but another timeline switch before it',
+    'but a different earlier timeline switch',
     [HISTORY[0] as TimelineSwitch, { ...(HISTORY[1] as TimelineSwitch), switchpoint: lsn(190) }],
     300,
     true,
   ],
-  ['but fewer timeline switches before it', [HISTORY[0] as TimelineSwitch], 300, true],
+  ['but fewer earlier timeline switches', [HISTORY[0] as TimelineSwitch], 300, true],
   ['and the same history file, but more WAL than the leader has flushed', HISTORY, 20_001, true],
 ]
 for (const [title, own, at, twice] of OWN_FILES) {
-  test(`the same timeline number as the leader ${title}: ${twice ? 'two histories' : 'one history'}`, () => {
+  test(`a member with the same timeline number as the leader ${title} ${twice ? 'has diverged, because the number was used twice' : 'is on the same timeline'}`, () => {
     const local = { timeline: timeline(3), lsn: lsn(at), inRecovery: true }
     const { needed, because } = compareHistories(local, LEADER, { history: own, checkpointEnd: lsn(0) })
     assert.deepEqual([needed, because], twice ? [true, 'number-used-twice'] : [false, 'same-timeline'])

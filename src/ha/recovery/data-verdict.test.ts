@@ -59,7 +59,7 @@ test('data with a gap in their WAL are not rewound, because pg_rewind would miss
   assert.match(said, /It may hold the real data: its WAL is unreadable/)
 })
 
-test('a replica that does not stream is told to reinitialize only if the leader has all its WAL', async () => {
+test('a replica that does not stream advises matriarchctl reinit only if the leader has all the WAL of that replica', async () => {
   for (const [source, advice] of [
     [leader(5000, null), /a new copy helps: matriarchctl reinit$/],
     [leader(500, null), /real data: it has more WAL than the leader/],
@@ -94,7 +94,7 @@ test('an automatic new copy sets the old data aside, and keeps them for good if 
   }
 })
 
-test('a copy that is refused leaves the data, and is not asked for again in each cycle', async () => {
+test('if a new copy is refused for lack of room, the member keeps its data, reports the reason, and does not try again in each cycle', async () => {
   const s = formerPrimary(leader(500, null), {})
   let asked = 0
   const fateOfOldData = async () => ({ kind: 'refused', reason: `no room ${++asked}` })

@@ -7,7 +7,7 @@ import type { HistoryComparison, LeaderHistory } from './compare-histories.ts'
  * - `other-system`: the system identifiers differ.
  * - `unreadable-wal`: the local WAL cannot be read, so its content is unknown.
  * - `more-wal`: the local WAL goes beyond the leader's, on its timeline or a later one.
- * - `unproven`: positions on different timelines, or of a standby that does not run, are no proof.
+ * - `unproven`: nothing proves that the leader has the local commits, because the timelines differ or the local server is not running.
  */
 export type DataVerdict = 'replaceable' | 'other-system' | 'unreadable-wal' | 'more-wal' | 'unproven'
 

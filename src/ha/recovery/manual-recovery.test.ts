@@ -13,7 +13,7 @@ function restoring(leader: string | null, pause: boolean): Scene {
 
 const changes = (s: Scene): readonly string[] => s.calls.filter((call) => /follow|promote|^rewind|^stop/.test(call))
 
-test('a restore by hand is not restarted in a pause, and not promoted when the pause ends', async () => {
+test('the agent leaves a server that the DBA is restoring by hand untouched in a pause, and does not promote it when the pause ends', async () => {
   for (const s of [restoring('b', true), restoring(null, true), restoring(null, false)]) {
     Object.assign(s.ha.slots, { sync: () => assert.fail('its slots are changed') })
     assert.equal((await s.cycle()).rule, 'no-action')
@@ -21,7 +21,7 @@ test('a restore by hand is not restarted in a pause, and not promoted when the p
   }
 })
 
-test('outside a pause a restore by hand becomes a standby of another leader, not a second primary', async () => {
+test('outside a pause, a server that the DBA is restoring by hand is made a standby of the current leader, so that it cannot become a second primary', async () => {
   const s = restoring('b', false)
   await s.cycle()
   assert.match(changes(s).join(), /follow/)
@@ -59,7 +59,7 @@ test('no standby is restarted in a pause to copy a logical slot', async () => {
   }
 })
 
-test('a leader publishes that a request has promoted it during the current pause, and no longer does so in the next pause', async () => {
+test('the member key shows promoted_in_pause after a manual failover in a pause, but not after the resume or in the next pause', async () => {
   const s = new Scene().leader(null).config({ pause: true })
   s.keys.set('failover', '{"member":"a"}')
   assert.equal((await s.cycle()).rule, 'promote-by-acquiring')
@@ -71,7 +71,7 @@ test('a leader publishes that a request has promoted it during the current pause
   assert.deepEqual(said, [true, false, false])
 })
 
-test('a failover that was requested in a pause rewinds a diverged standby, but starts no stopped one', async () => {
+test('after a manual failover in a pause, a running standby that has diverged is rewound, but a stopped one stays stopped', async () => {
   const requested = (): Scene => diverged().member('b', { timeline: 2, promoted_in_pause: true })
   const [running, stopped] = [requested(), requested()]
   stopped.stopped('shut down in recovery').ha.postgres.becomes('replica')
@@ -80,7 +80,7 @@ test('a failover that was requested in a pause rewinds a diverged standby, but s
   assert.deepEqual(changes(stopped), [])
 })
 
-test("after a resume the winner's promotion waits, for at most 5 s, until another member no longer reports a restore by hand", async () => {
+test('the winner of an election delays its promotion, by at most 5 s, while another member still reports a restore by hand', async () => {
   const restoring = { problems: [{ code: 'manual_recovery', text: 'it recovers' }] }
   for (const [takesMs, waitedMs] of [
     [1000, 1000],
@@ -104,21 +104,21 @@ test("after a resume the winner's promotion waits, for at most 5 s, until anothe
   }
 })
 
-test('a server that was rewound when a pause began follows the remote primary of its leaderless standby cluster', async () => {
+test('in a paused standby cluster without a leader, a server whose rewind has just ended is started and follows the remote primary', async () => {
   const s = new Scene().leader(null).config({ pause: true, standby_cluster: { host: 'far' } })
   s.stopped('in archive recovery').remembers('divergence', { lastRepair: 'rewound' })
   assert.equal((await s.cycle()).rule, 'follow-remote-unhealthy')
   assert.deepEqual(changes(s), ['start following remote as replica'])
 })
 
-test('a leader whose server was exchanged for a restore between two cycles of a pause does not treat it as its primary', async () => {
+test('if the DBA replaces the primary with a restore between two cycles of a pause, the agent treats that server as a replica and releases the lock', async () => {
   const s = restoring(null, true).primary().remembers('lease', { taken: true })
   s.server.reachable = false
   assert.equal((await s.cycle()).rule, 'paused-lock-removed-not-primary')
   assert.deepEqual([s.server.role, s.did('names'), s.did('checkpoint')], ['replica', false, false])
 })
 
-test('a restore on the last leader holds up the election only if its agent is gone, and never holds up a manual failover', async () => {
+test('a restore by hand on the last leader delays the election only if the agent of that member is gone, and never delays a manual failover', async () => {
   const decides = async (hasAgent: boolean, isOrdered: boolean): Promise<string> => {
     const s = new Scene().leader('b').member('b', { role: 'primary', pause: true })
     await s.cycle()

@@ -16,12 +16,12 @@ export async function isLeftToRecover(
   const { view, settings, postgres } = c
   if (!(await c.configuration.isInManualRecovery?.()) || !postgres.isAlive()) return false
   if (pending(view.failover)?.candidate === c.name || postgres.role === 'promoted') return false
-  // A lock overrules the restore only if it was won for the restored server. Outside a pause, that is a lock that this agent took itself. In a pause
-  // it must come from a request, because any other lock dates from before the DBA exchanged the server. The agent's memory says so, because a
-  // request is removed from the DCS once its candidate has the lock.
+  // This member's own lock overrules the restore only if it was won for the restored server. Outside a pause, that is a lock that this agent
+  // took itself. In a pause the lock must come from a failover request, because any other lock dates from before the DBA exchanged the server.
+  // The agent has to remember that request, because it is removed from the DCS once its candidate has the lock.
   const isWonForIt = settings.paused ? c.memory.promotion.isRequestedInPause : c.memory.lease.taken
   if (holdsLock(c)) return !isWonForIt || settings.standbyCluster !== null
-  // Beside another leader, the end of the recovery would open a second primary.
+  // Outside a pause the restore is not left alone while another member leads, because at its end it would open as a second primary.
   return settings.paused || !isLocked(view)
 }
 

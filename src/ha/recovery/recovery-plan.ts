@@ -133,7 +133,8 @@ function towardsRewind({ isRunning, source, done }: RecoveryFacts): Need {
 /** The next step if the rewind has not repaired the data, or if they could not be moved aside, as on a mount point. */
 function afterFailure(f: RecoveryFacts): Need {
   const [{ lastRepair, judged }, setting] = [f.memory.divergence, removalSetting(f.recovery)]
-  // Data that stay where they are must end the action as failed, or the next cycle would repeat the attempt at once.
+  // After a failed move, data that may not be removed get no further step, so that the action ends as failed and backs off. Otherwise the next
+  // cycle would repeat the attempt at once.
   const mayRemove = setting !== null && mayReplace(f) && isReady(f.source) && !staysOut(judged?.verdict)
   // A failure that is the source's fault is not recorded, and a later cycle repeats the rewind.
   const counts = f.done.includes('rewind') ? lastRepair === 'failed' : mayRemove

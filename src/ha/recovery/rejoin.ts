@@ -35,7 +35,10 @@ export async function rejoin(c: RejoinScope, facts: Facts): Promise<CycleResult>
   return repair ?? startAsStandby(c)
 }
 
-/** The DBA may be working on the files. Only a server that this agent has stopped for a rewind is started again. */
+/**
+ * Leaves a stopped server alone in a pause, because the DBA may be working on its files. Only a server that this agent has stopped for a rewind
+ * is started again.
+ */
 export async function leaveStopped(c: RejoinScope, facts: Facts): Promise<CycleResult> {
   if (facts.lock === 'idle') return deleteLock(c, c.signal, null).then(() => result('paused-lock-removed-not-running'))
   const isRewinding =

@@ -19,7 +19,7 @@ function diverged(): Scene {
   return s
 }
 
-test('what a rewind throws away is in the journal before the rewind begins', async () => {
+test('the WAL that a rewind will discard is described in the journal before the rewind begins', async () => {
   const s = diverged()
   const entries: unknown[] = []
   const { journal } = s.ha
@@ -67,7 +67,7 @@ function divergedStandby(): Scene {
   return s
 }
 
-test('a standby cluster that cannot rewind advises reinit only while another member leads it and runs', async () => {
+test('a member of a standby cluster whose rewind has failed advises reinit only while another member is the leader and is running', async () => {
   const adviceWith = async (leader: string | null, state: string): Promise<string | undefined> => {
     const s = divergedStandby().member('b', { role: 'standby_leader', timeline: 2 })
     s.server.streams = false
@@ -95,7 +95,7 @@ test('in a standby cluster the replicas rewind after their leader, so that losin
   assert.equal((await leads.cycle()).text, 'running pg_rewind from remote_member')
 })
 
-test('a member whose data are of no use until they are rewound does not wait for a leader of the standby cluster', async () => {
+test('a diverged member of a standby cluster whose server cannot start is rewound from the remote primary without waiting for a leader', async () => {
   const s = divergedStandby().leader(null)
   s.tags = { nofailover: true }
   s.server.starts = false
@@ -103,7 +103,7 @@ test('a member whose data are of no use until they are rewound does not wait for
   assert.equal((await s.cycle()).text, 'running pg_rewind from remote_member')
 })
 
-test('a member that was to be rewound from the remote site compares again with its own leader once the cluster is promoted', async () => {
+test('when its standby cluster is promoted, a member that was waiting for a rewind compares its history with the new primary, and is not rewound if they match', async () => {
   const s = divergedStandby()
   await s.cycle()
   s.config({}).member('b', { role: 'primary', timeline: 1 })
@@ -141,7 +141,7 @@ function missedFailover(s: Scene, failover: number): Scene {
 }
 
 for (const failover of [950, 2000]) {
-  test(`after a PITR to before a failover at ${failover}, a member that missed both is copied from the leader`, async (t) => {
+  test(`after a PITR of the leader to before a failover at LSN ${failover}, a member that missed the failover and the PITR gets a new copy instead of a rewind`, async (t) => {
     const s = missedFailover(diverged(), failover)
     const make = t.mock.method(s.ha.copies, 'make')
     assert.equal((await s.cycle()).rule, 'reinitialize-diverged')
@@ -151,7 +151,7 @@ for (const failover of [950, 2000]) {
     assert.ok(!s.did('rewind'))
   })
 
-  test(`after a PITR to before a failover at ${failover}, a standby cluster that missed both keeps its data`, async () => {
+  test(`after a PITR of the remote primary to before a failover at LSN ${failover}, a member of a standby cluster that missed both is neither rewound nor copied`, async () => {
     const s = missedFailover(divergedStandby().member('b', { role: 'standby_leader', timeline: 3 }), failover)
     assert.notEqual((await s.cycle()).rule, 'reinitialize-diverged')
     assert.equal(s.ha.memory.divergence.obstacle, 'a standby cluster makes no new copy by itself')
@@ -233,7 +233,7 @@ test('the diverged WAL is saved before a rewind and before a new copy', async ()
   }
 })
 
-test('remove_data_directory_on_rewind_failure acts when it is set after the rewind has failed', async () => {
+test('remove_data_directory_on_rewind_failure takes effect even if it is set only after the rewind has failed', async () => {
   for (const starts of [false, true]) {
     const s = diverged()
     Object.assign(s.server, { starts, streams: false })
@@ -262,7 +262,7 @@ for (const canRewind of [true, false])
     assert.deepEqual([s.did('set data aside as kept'), s.did('rewind')], [true, false])
   })
 
-test('data with a file that may be left over from a crash stay while the leader is not promoted, and a refused copy is not asked for in each cycle', async () => {
+test('a member with a relation file that may be left over from a crash asks for a new copy only once the leader is promoted, and does not repeat a refused request in each cycle', async () => {
   const s = withSuspectFile(false)
   const primary = s.server.rewindSource
   let asked = 0
@@ -311,7 +311,7 @@ test('half-rewound data get a second rewind if they still diverge, and otherwise
   }
 })
 
-test('half-rewound data wait for a leader that is being promoted, and a silent leader is asked twice', async () => {
+test('half-rewound data stay in place while the leader is being promoted, and are moved aside in the second cycle if the server of the leader does not answer', async () => {
   const s = halfRewound(diverged().member('b', { role: 'replica' }))
   for (let i = 0; i < 4; i++) await s.cycle()
   assert.deepEqual(repairs(s), [])
@@ -323,7 +323,7 @@ test('half-rewound data wait for a leader that is being promoted, and a silent l
 })
 
 for (const isAllowed of [true, false])
-  test(`half-rewound data that cannot be moved aside ${isAllowed ? 'are replaced with' : 'stay without'} remove_data_directory_on_rewind_failure`, async () => {
+  test(`half-rewound data that cannot be moved aside ${isAllowed ? 'are removed if remove_data_directory_on_rewind_failure is set' : 'stay if remove_data_directory_on_rewind_failure is not set'}`, async () => {
     const s = halfRewound(seemsToFit(), false)
     Object.assign(s.ha.recovery, { removeOnRewindFailure: isAllowed })
     s.ha.copies.fateOfOldData = async () => ({ kind: 'overwritten' })
@@ -331,7 +331,7 @@ for (const isAllowed of [true, false])
     assert.deepEqual(repairs(s), isAllowed ? ['give up', 'remove data directory'] : ['give up'])
   })
 
-test('a rewind that loses its source removes nothing, whatever the settings', async () => {
+test('a rewind that fails because its source is gone is repeated and removes no data, even with both remove_data_directory settings on', async () => {
   for (const outcome of [{ kind: 'failed', sourceHealthy: false }, { kind: 'postponed' }]) {
     const s = diverged()
     const rewind = async () => ({ ...outcome, reason: 'gone' })
@@ -341,7 +341,7 @@ test('a rewind that loses its source removes nothing, whatever the settings', as
   }
 })
 
-test('a diverged standby stops although its source is not ready, and is rewound when it is', async () => {
+test('a diverged standby is stopped at once, but is rewound only after the new leader has made its first checkpoint', async () => {
   const s = diverged().member('b', { role: 'primary', timeline: 2, checkpoint_after_promote: false })
   Object.assign(s.server, { alive: true, state: 'running', role: 'replica', inRecovery: true, recoverySignal: true })
   await s.cycle()
@@ -350,7 +350,7 @@ test('a diverged standby stops although its source is not ready, and is rewound 
   assert.deepEqual(repairs(s), ['rewind'])
 })
 
-test('a crashed primary remembers where its history forked, even if its repair outlasts a cycle', async () => {
+test('the agent of a crashed, diverged primary still knows the fork position in the next cycle while the rewind is running', async () => {
   const s = diverged()
   s.server.role = 'primary'
   Object.assign(s.ha.recovery, { saveDivergedWal: () => new Promise(() => {}) })
@@ -379,7 +379,7 @@ test('half-rewound data that can be neither moved aside nor removed are tried ag
 })
 
 for (const isMovable of [false, true])
-  test(`a standby leader releases the lock before it tries to move half-rewound data aside, ${isMovable ? 'which works' : 'which fails'}`, async () => {
+  test(`a standby leader releases the lock before it tries to move half-rewound data aside, when the move ${isMovable ? 'succeeds' : 'fails'}`, async () => {
     const s = halfRewound(seemsToFit().config({ standby_cluster: { host: 'far' } }), isMovable).leader('a')
     for (let i = 0; i < 2; i++) await s.cycle()
     assert.deepEqual([s.keys.has('leader'), repairs(s)], [false, []])
@@ -387,7 +387,7 @@ for (const isMovable of [false, true])
     assert.deepEqual(repairs(s), ['give up'])
   })
 
-test('no election waits for half-rewound data that cannot be moved aside', async () => {
+test('a member with half-rewound data that cannot be moved aside announces no WAL position, so that no election waits for it', async () => {
   const s = halfRewound(seemsToFit(), false)
   for (let i = 0; i < 2; i++) await s.cycle()
   assert.equal(s.ha.memory.start.walOnDisk, null)

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { allowanceFor, type SlowStartFacts } from './start-plan.ts'
 
-test('primary_start_timeout limits a start and a crash recovery, and a requested restart keeps its own limit', () => {
+test('primary_start_timeout limits a start and a crash recovery, but a restart that was requested with a timeout is limited by that timeout', () => {
   const usual: SlowStartFacts = {
     action: null,
     state: 'starting',

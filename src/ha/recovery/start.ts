@@ -61,7 +61,8 @@ export async function learnWalOnDisk(
   const isAboutToStart = !postgres.isAlive() && !settings.paused && !holdsLock(c) && !memory.start.failed
   const control = isAboutToStart ? await dataDirectory.controlData(c.signal) : null
   change(memory, { walOnDisk: control && endOfWal(control) })
-  // Under a leader a rewind may come before the measurement, and no election should wait for that.
+  // Only while the lock is free does this member announce that it is about to read its WAL to the end. If there is a leader, a long rewind may
+  // come first, and no election should wait for that.
   if (!isLocked(c.view)) noteMeasuringOnDisk(memory, true)
 }
 

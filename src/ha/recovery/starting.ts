@@ -49,7 +49,8 @@ export async function resignAfterFailedStart(
     postgres.becomes('demoted')
     c.callbacks.fire('on_role_change', 'demoted')
   }
-  // A restart that fails, on a bad setting for example, is no reason to give up commits that the stopped server has.
+  // The end of the stopped server's WAL is published with the release of the lock. Otherwise a restart that fails, on a bad setting for example,
+  // could let a replica win that lacks the last commits.
   const end = await endOfShutdown(c, signal)
   await deleteLock(c, signal, end && end.checkpoint >= c.view.status.lastLsn ? end.previous : null)
   return result('lock-removed-start-failed')

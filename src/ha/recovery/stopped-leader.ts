@@ -21,8 +21,8 @@ import { noteStartOrdered, permissionToLaunch } from './start.ts'
 import { checkWalBeforeStart, type WalCheckScope } from './wal-check.ts'
 
 /**
- * Fails over at once if `primary_start_timeout` is 0, or if the server ended during its promotion. Such a server, on a full disk for
- * example, would do so again.
+ * Fails over at once if `primary_start_timeout` is 0, or if the server exited during its promotion. Such a server, on a full disk for example,
+ * would exit during the next promotion too.
  */
 export async function yieldToSuccessor(c: Cycle): Promise<CycleResult | null> {
   const hasNoTime = c.settings.primaryStartTimeoutMs === 0

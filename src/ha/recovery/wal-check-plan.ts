@@ -38,7 +38,7 @@ export interface WalCheck {
 /** WAL is flushed and sent in whole pages, so a position at a page boundary may lie inside a record that the crash has torn. */
 const PAGE_BYTES = 8192
 
-/** Whether other members count on this one for commits. */
+/** Whether the `sync` key counts on this member to have acknowledged commits, as the leader or as a synchronous standby. */
 export function isReliedOn(facts: ClusterFacts, name: string): boolean {
   const { sync } = facts.view
   return isSyncActive(facts) && sync.voters.length > 0 && isSyncMember(sync, name)
@@ -56,7 +56,7 @@ export function checkWal(facts: WalCheckFacts): WalCheck {
     const evidence = `${ownEnd}, but it had flushed ${printLsn(published)} as the primary`
     return { objection: evidence, doubt: isLost(published) ? { kind: 'lost', evidence } : null }
   }
-  // A physical slot stands where its standby last reported a flush.
+  // The position of this member's physical slot on the leader is what this member last reported as flushed.
   const confirmed = facts.view.status.slots?.[slotName(name)] ?? ZERO_LSN
   if (confirmed > wal.lsn && isLost(confirmed)) {
     const evidence = `${ownEnd}, but its replication slot had reached ${printLsn(confirmed)}`

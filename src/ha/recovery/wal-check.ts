@@ -43,7 +43,8 @@ export async function checkWalBeforeStart(
   if (wal === null) return { mayRecover: true, wal }
   noteWalOnDisk(memory, wal)
   const others = otherMembers({ view, settings, name, lockedView: memory.store.lockedView })
-  // A lock that this agent has held without a break means that the host has not rebooted.
+  // The other members are asked for their positions if a reboot may have lost WAL. If this agent took the lock itself and still has it, the host
+  // has not rebooted.
   const asksMembers = start === 'crash recovery' || (start === 'in place' && !memory.lease.taken)
   const addresses = asksMembers ? others.flatMap(({ address }) => address ?? []) : []
   const answers = await askMembers({ ...c, signal }, addresses)

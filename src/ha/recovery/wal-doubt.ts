@@ -50,7 +50,7 @@ export async function settleDoubt(
   const leaderRole = leaderMember(view)?.data.role
   const isLed = leaderRole === 'primary' || leaderRole === 'standby_leader'
   const hasCaughtUp = seen !== null && streamedTimeline(seen) !== null && walPosition(seen) >= view.status.lastLsn
-  // The primary names a standby in the `sync` key again only after it has caught up.
+  // The marker is needless once the `sync` key does not name this member, because the primary names it again only after it has caught up.
   const isMoot = (doubt.kind === 'copy' || doubt.kind === 'lost') && !isReliedOn(c, name)
   const isRefilled = doubt.kind !== 'unreadable primary' && isLed && hasCaughtUp
   if (seen?.inRecovery === false || isMoot || isRefilled) await setDoubt(c, null)

@@ -16,7 +16,7 @@ export async function awaitRelease(ha: AbsenceScope, signal: AbortSignal): Promi
   if (!isLeaving(ha)) return
   const { memory, name, log } = ha
   const leader = memory.store.view && lockOwner(memory.store.view)
-  // In a pause a primary goes on without the lock.
+  // In a pause a primary goes on without the lock, so a lost lock does not mean that it is deposed.
   const isDeposed = (view: ClusterView): boolean => lockOwner(view) !== leader && !memory.settings.paused
   // The wait lasts two cycles, because the leader's current cycle may have missed the tag `nosync`.
   const limitMs = (await publishMember(ha, signal)) === 'done' ? 2 * memory.settings.loopWaitMs : 0

@@ -42,13 +42,19 @@ export function manualFailover({ view, name }: Pick<Cycle, 'view' | 'name'>): Fa
   return request?.leader === null && request.scheduledAt === null && request.candidate !== name ? request : null
 }
 
-/** Where a manual failover is pending, this cycle's one query gets little time: PostgreSQL may hang. */
+/**
+ * While a manual failover is pending, makes this cycle's query of the local server early and with a short time limit, because PostgreSQL may
+ * hang.
+ */
 export async function hurryForFailover(c: ServerScope & Pick<Cycle, 'view' | 'name' | 'clock'>): Promise<void> {
   if (!manualFailover(c)) return
   await withBudget(c.clock, HURRIED_QUERY_MS, c.signal, ({ signal }) => observation({ ...c, signal }))
 }
 
-/** A manual failover does not queue behind a restart, a switchover or a disk that hangs. `null`: the action goes on. */
+/**
+ * For a manual failover, cancels a wait for a hung disk, or a restart or switchover that has run for `retry_timeout`.
+ * @returns `null`: the action goes on
+ */
 export async function interruptForFailover(c: Cycle, action: LongAction): Promise<CycleResult | null> {
   const request = manualFailover(c)
   if (!request) return null

@@ -67,7 +67,7 @@ test('a long action blocks reinit, unless force cancels it', async () => {
   assert.equal(s.ha.actions.running?.kind, 'reinitialize')
 })
 
-test('force also ends an action that a cycle begins while the first one is being ended', async () => {
+test('reinit with force also cancels a second long action that begins while the first one is being cancelled', async () => {
   const s = new Scene().leader('b')
   await s.cycle()
   busyWith(s, 'restart')
@@ -81,7 +81,7 @@ test('force also ends an action that a cycle begins while the first one is being
   assert.equal((await reinitialize(s.ha, { ...PLAIN, force: true }, never)).text, 'reinitialize started')
 })
 
-test('the data stay as long as the source does not answer, because they may be the last copy (seed 20051424)', async () => {
+test('reinit keeps the data as long as the source of the copy does not answer, because they may be the last copy (seed 20051424)', async () => {
   for (const force of [false, true]) {
     const s = new Scene().leader('b')
     await s.cycle()
@@ -96,7 +96,7 @@ test('the data stay as long as the source does not answer, because they may be t
   }
 })
 
-test('the source is asked once more right before the data are given up', async () => {
+test('reinit checks the source again just before it stops the server, and keeps the data if the source refuses the connection', async () => {
   const s = new Scene().leader('b')
   await s.cycle()
   const leader = s.ha.memory.store.lockedView?.members.find(({ name }) => name === 'b')
@@ -107,7 +107,7 @@ test('the source is asked once more right before the data are given up', async (
   assert.ok(!s.calls.some((call) => call === 'clone' || call.startsWith('stop')))
 })
 
-test('the files of a server that does not stop are not replaced', async () => {
+test('reinit does not replace the files of a server that cannot be stopped', async () => {
   const s = new Scene().leader('b')
   await s.cycle()
   const leader = s.ha.memory.store.lockedView?.members.find(({ name }) => name === 'b')
@@ -147,7 +147,7 @@ test('allowSlotLoss cancels no long action, and force does not permit the loss o
   assert.equal(s.ha.actions.running?.kind, 'restart')
 })
 
-test('a slot that the primary has, or one on a diverged timeline, does not hold up a reinitialization', async () => {
+test('a logical slot does not block reinit if the primary has it too, or if the member has diverged', async () => {
   const diverged = withSlot({ gap: 'missing' }).remembers('divergence', { lastRepair: 'failed' })
   for (const s of [withSlot({}), withSlot({ gap: 'ahead' }), withSlot(null, { cdc: 'ready' }), diverged])
     assert.equal((await reinitialize(s.ha, PLAIN, never)).text, 'reinitialize started')

@@ -9,7 +9,7 @@ import { beginRestart, restartObjections } from './restart.ts'
 const ALWAYS: RestartConditions = { role: null, postgresVersion: null, restartPending: false }
 const NONE = 'restart conditions are not satisfied'
 
-test('a restart of the primary is refused with the name of the missing required router, and a replica needs no router', async () => {
+test('a restart of the primary is refused, with the name of the router, if a router in routing.required is missing; a restart of a replica is not', async () => {
   const config = { routing: { required: ['app2'] } }
   const primary = new Scene().primary().config(config)
   const replica = new Scene().leader('b').config(config)
@@ -72,7 +72,7 @@ test('a synchronous standby leaves the sync key before it restarts, and may be s
   assert.deepEqual(JSON.parse(s.keys.get('members/a') ?? '').tags, { clonefrom: true })
 })
 
-test('a standby waits at most two loop_wait to be taken out of the sync key, and not at all without the DCS', async () => {
+test('before a restart, a standby waits at most twice loop_wait to be taken out of the sync key, and not at all during a DCS outage', async () => {
   const s = new Scene().config({ synchronous_mode: true }).leader('b')
   s.keys.set('sync', printJson({ leader: 'b', sync_standby: 'a', quorum: 0 }))
   await s.cycle()
@@ -106,7 +106,7 @@ test('a restart is refused while another long action runs', () => {
   assert.deepEqual(beginRestart(s.ha, null), { kind: 'busy', running: longAction('reinitialize') })
 })
 
-test('a scheduled restart runs once, and not at all after another restart or with an unmet condition', async () => {
+test('a scheduled restart runs once, and is dropped if the server was restarted meanwhile or a condition of the request is not met', async () => {
   for (const [changes, restarts] of [
     [{}, 1],
     [{ postmasterStartTime: '2026-01-01 00:00:00+00' }, 0],

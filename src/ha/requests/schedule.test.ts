@@ -18,7 +18,7 @@ test('a cycle begins at the scheduled time of a request, and finds the request d
   assert.equal(scheduleOrder(c, { what: 'switchover', at, unmet: [] }).kind, 'run')
 })
 
-test('a scheduled restart runs only in the window after its time, and a pause holds back a restart only if it is scheduled', () => {
+test('a scheduled restart runs only within 15 s after its time, and a pause holds back a scheduled restart but not an immediate one', () => {
   const at = '2026-03-04T05:06:07Z'
   const overTime = (changes: Partial<Order>, paused = false): string =>
     [-1, 0, 15_000, 15_001]

@@ -16,7 +16,7 @@ async function needOf(leader: string | null, published: number, config: JsonObje
   return [archiveNeed(s.ha), rule.startsWith('promote')]
 }
 
-test('a promotion needs the archive only for WAL that the last primary may have acknowledged', async () => {
+test('a promotion needs the WAL archive only if the winner may lack WAL that the last primary has acknowledged', async () => {
   assert.deepEqual(await needOf(null, 1000), ['nothing', true])
   assert.deepEqual(await needOf(null, 5000), ['missing WAL', true])
   const sync = { leader: 'b', sync_standby: 'a' }
@@ -25,7 +25,7 @@ test('a promotion needs the archive only for WAL that the last primary may have 
   assert.deepEqual(await needOf(null, 5000, { synchronous_mode: true }, ordered), ['missing WAL', true])
 })
 
-test("the cluster's timelines are those of its history and its primary, except in a standby cluster", async () => {
+test('the timelines expected in the archive follow from the history key, the status key and the primary, and a standby cluster accepts any timeline', async () => {
   const timelinesOf = async (s: Scene, keys: JsonObject = {}) => {
     for (const [key, value] of Object.entries(keys)) s.keys.set(key, JSON.stringify(value))
     await s.cycle()
@@ -44,7 +44,7 @@ test("the cluster's timelines are those of its history and its primary, except i
   assert.deepEqual(await timelinesOf(ledBy('primary'), { history }), { current: 4, parent: 2, hasPrimary: true })
 })
 
-test('without a record of the last primary the archive is needed until the promotion has ended', async () => {
+test('if the status key had no record of the last primary, the winner still needs the archive after it has written its own record there', async () => {
   const nothingKnown = new Scene().config({ synchronous_mode: true }).leader(null)
   const formerStandbyLeader = new Scene().config({ synchronous_mode: true }).leader('a')
   formerStandbyLeader.keys.set('status', JSON.stringify({ optime: 1000 }))

@@ -66,7 +66,7 @@ test('a server that does not archive reports no problem, whatever its old statis
   assert.deepEqual(s.problems.list, [])
 })
 
-test('a file of an earlier timeline does not show that this primary archives', async () => {
+test('an archived WAL file of an earlier timeline is not reported as the last file that this primary has archived', async () => {
   const s = primary({ ...WELL, lastArchived: { file: '000000000000000000000005', atMs: 1 } }, 6)
   await s.cycle()
   assert.equal(s.ha.memory.report.archive?.now.lastArchivedMs, null)

@@ -49,7 +49,7 @@ const LOSSES: Readonly<Record<string, (s: Scene) => unknown>> = {
 }
 
 for (const [loss, arrange] of Object.entries(LOSSES)) {
-  test(`after a read that ${loss}, a member drops no slot for ttl, and then believes the DCS`, async () => {
+  test(`after a read of the DCS that ${loss}, a member drops no slot for ttl, and may drop slots again afterwards`, async () => {
     const s = replica()
     const mayDrop = cycles(s)
     assert.equal(await mayDrop(), true)
@@ -58,7 +58,7 @@ for (const [loss, arrange] of Object.entries(LOSSES)) {
   })
 }
 
-test('a member drops no slot while no leader says which ones to retain', async () => {
+test('a member drops no slot while the cluster has no leader to say which slots to retain', async () => {
   const s = replica().leader(null)
   const mayDrop = cycles(s)
   assert.deepEqual([await mayDrop(), await mayDrop(60_000)], [false, false])
@@ -66,7 +66,7 @@ test('a member drops no slot while no leader says which ones to retain', async (
   assert.equal(await mayDrop(), true)
 })
 
-test('a member whose key expires is no reason to distrust the DCS', async () => {
+test('the expiry of a single member key does not keep a member from dropping slots', async () => {
   const s = replica()
   const mayDrop = cycles(s)
   await mayDrop()
@@ -74,7 +74,7 @@ test('a member whose key expires is no reason to distrust the DCS', async () => 
   assert.equal(await mayDrop(), true)
 })
 
-test('the distrust after a read that lacked keys does not end while the DCS is unreachable', async () => {
+test('after a read that lacked the status key, a member drops no slot while the DCS is unreachable, even after ttl', async () => {
   const s = replica()
   const mayDrop = cycles(s)
   await mayDrop()
@@ -84,7 +84,7 @@ test('the distrust after a read that lacked keys does not end while the DCS is u
   assert.equal(await mayDrop(60_000), false)
 })
 
-test('a primary whose new agent finds an empty DCS gives the other members ttl to write their keys', async () => {
+test('a primary whose restarted agent finds an empty DCS drops no slot for ttl, so that the other members can write their keys', async () => {
   const s = new Scene().primary()
   s.keys.clear()
   const mayDrop = cycles(s)

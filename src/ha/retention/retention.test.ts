@@ -62,7 +62,7 @@ test('the slot of a member that is gone is retained for member_slots_ttl, and th
   assert.ok(s.said("INFO Slot 'c' is no longer kept: its member has been absent for member_slots_ttl, 60 s"))
 })
 
-test('permanent physical slots and those of members that do not stream are not retained', async () => {
+test('retain_slots lists neither permanent physical slots nor the slots of members with the tag nostream', async () => {
   const { s, status } = primary({ slots: { b: { type: 'physical' } } }, ['b', 'c'])
   s.member('c', { tags: { nostream: true } })
   await s.cycle()

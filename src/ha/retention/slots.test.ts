@@ -22,7 +22,7 @@ function watchSlots(s: Scene): () => ClusterView | null {
   }
 }
 
-test('postgres 7.4 without the DCS a replica advances its slots to the positions that the leader sent, and copies none', async () => {
+test('in a DCS outage a replica advances its slots to the positions in the failsafe request of the leader, and copies no slot', async () => {
   const s = new Scene().config({ failsafe_mode: true }).leader('b')
   const slots = watchSlots(s)
   await s.cycle()
@@ -39,7 +39,7 @@ test('postgres 7.4 without the DCS a replica advances its slots to the positions
   assert.equal(s.ha.actions.running, null)
 })
 
-test('postgres 7.4 a primary that goes on by failsafe consent advances its slots to the positions that the members answered', async () => {
+test('in a DCS outage a primary in failsafe mode advances the slots of the members to the positions that they reported with their consent', async () => {
   const s = new Scene().config({ failsafe_mode: true }).primary()
   for (const name of ['b', 'c']) s.keys.delete(`members/${name}`)
   s.member('b-1')
@@ -56,7 +56,7 @@ test('postgres 7.4 a primary that goes on by failsafe consent advances its slots
   assert.deepEqual(view.status.slots, { b_1: 900 })
 })
 
-test('postgres 7.4 without the DCS and without failsafe mode the slots are left alone', async () => {
+test('in a DCS outage without failsafe mode the slots are left alone', async () => {
   const s = new Scene().leader('b')
   const slots = watchSlots(s)
   await s.cycle()

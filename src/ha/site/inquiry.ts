@@ -34,8 +34,8 @@ function change(memory: Known, inquiry: Partial<Inquiry>, rest: Partial<Partner>
 }
 
 /**
- * Discards the current round of questions to the partner. An answer that permits a start counts only in the next cycle, because the partner
- * may be promoted later.
+ * Discards the current round of questions to the partner. An answer that permits a start must not be kept for later, because the partner may be
+ * promoted in the meantime.
  */
 export function endRound({ memory }: { readonly memory: Known }): void {
   if (memory.partner.inquiry.round) change(memory, { round: null })

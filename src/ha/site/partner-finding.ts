@@ -52,8 +52,8 @@ export function findingOf(answer: Answer, own: OwnSite): Omit<Finding, 'address'
       : { kind: 'primary', text: 'is a primary' }
   }
   if (source.kind === 'in-recovery') {
-    // A promoted partner has only standbys during its own failover, so a standby on a later timeline is suspect. It is not if this site has
-    // reserved that timeline, because the standby may then have followed this site's last promotion.
+    // A promoted partner has only standbys during its own failover, so a standby on a later timeline is suspect. It is not suspect if this site
+    // has reserved that timeline, because the standby may then have followed this site's last promotion.
     const fork = history && history.timeline > own.reserved ? takeoverBy(history, own) : null
     return fork
       ? { kind: 'suspect', text: `is a standby, but has left timeline ${fork.timeline} of this site` }

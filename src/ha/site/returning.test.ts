@@ -103,8 +103,8 @@ function besideEarlierFork(status: string): Scene {
   return s
 }
 
-test('a promoted site opens after a restart, although the lost site has opened again from a replica with less WAL', async () => {
-  // The WAL receiver of a scene streams from the host b.
+test('a promoted site starts again after a restart, although its once lost partner runs as a primary on a timeline that forked earlier', async () => {
+  // The mock WAL receiver streams from host b, so naming b as the source means that this site has streamed from its partner.
   const s = besideEarlierFork(await statusAfterPromotion('b'))
   assert.deepEqual(await problemsAfterCycle(s), [false, 'partner_in_doubt'])
 })
@@ -116,18 +116,18 @@ test("a site that was once promoted stays down if a later failover of its own ha
   assert.deepEqual(await problemsAfterCycle(s), [true, 'site_held'])
 })
 
-test('a site that was demoted and promoted again without having streamed from its partner stays down beside an earlier fork', async () => {
+test('a site that was demoted and promoted again without having streamed from its partner stays down if the partner is a primary whose timeline forked earlier', async () => {
   const s = besideEarlierFork(await statusAfterPromotion('west1,west2'))
   assert.deepEqual(await problemsAfterCycle(s), [true, 'site_held'])
 })
 
-test('a site that the rollback of a swap has promoted again stays down beside an earlier fork, although it streamed from its partner during the swap', async () => {
+test('a site that the rollback of a swap has promoted again stays down if the partner is a primary whose timeline forked earlier, although it streamed from the partner during the swap', async () => {
   const swap = { id: '1', role: 'source', phase: 'demoted', peer: 'west' }
   const s = besideEarlierFork(await statusAfterPromotion('b', { cluster_swap: swap }))
   assert.deepEqual(await problemsAfterCycle(s), [true, 'site_held'])
 })
 
-test('a site that an unfinished swap has promoted stays down beside an earlier fork, because its partner may have been promoted too', async () => {
+test('a site that an unfinished swap has promoted stays down if the partner is a primary whose timeline forked earlier, because the partner may have been promoted too', async () => {
   const swap = { id: '1', role: 'target', phase: 'promoted', peer: 'west' }
   const s = besideEarlierFork(await statusAfterPromotion('b')).config({ ...PARTNER, cluster_swap: swap })
   assert.deepEqual(await problemsAfterCycle(s), [true, 'site_held'])
@@ -143,7 +143,7 @@ test('a partner with another system identifier closes this site only if that ide
   assert.equal(await isClosed(lostAfterFailover('Tue Jan  1', created('2030-02-01'))), false)
 })
 
-test("a partner that was promoted before it followed this site's upgrade or rollback keeps this site down on suspicion", async () => {
+test("this site stays down with site_held if the partner is a primary that still has the system identifier from before this site's upgrade or rollback", async () => {
   const [own, other] = [{ system: SYSTEM_ID }, { system: '6' }]
   for (const record of [
     { old: other, new: own },
@@ -199,7 +199,7 @@ test('the wait for a slow partner ends with its answer, or after a minute with a
   )
 })
 
-test('a slow partner delays neither a member of a paused cluster, nor a member of a site that is in service', async () => {
+test('a partner that is slow to answer does not keep a member down if the cluster is paused, or if another member of this site is running', async () => {
   const [paused, running] = [returned(LISTENS), returned(LISTENS)]
   for (const s of [paused.config({ ...PARTNER, pause: true }), running.peer('b')]) {
     s.server.rewindSource = SILENT
@@ -231,7 +231,7 @@ test('no cycle waits for a silent partner, and the leader keeps its key meanwhil
   assert.deepEqual([wakes, await isClosed(s), s.did('release')], [1, false, false])
 })
 
-test("a partner's answer from before an outage of the DCS does not let the member start after it", async () => {
+test('after a DCS outage the partner is asked again, so its earlier answer that it was a standby does not let the member start', async () => {
   const s = returned()
   const promoted = s.server.rewindSource
   const answer = unanswered(s)
@@ -349,7 +349,7 @@ test('the site opens without a warning if the partner is silent or is a standby'
   }
 })
 
-test('a promoted partner does not close a site in which a server runs, or has run under this agent', async () => {
+test('a promoted partner does not close this site if a server of this site is running, or if this agent has seen its own server run', async () => {
   assert.equal(await isClosed(returned().peer('b')), false)
   const s = returned()
   s.server.alive = true

@@ -42,7 +42,7 @@ test('a standby that has been a primary in between checks again for divergence f
   assert.ok(comparisons > 1)
 })
 
-test('a former primary that is elected again announces no checkpoint from its earlier time as the leader', async () => {
+test('a former primary that is elected again publishes that its first checkpoint is pending, although it had made one in its earlier term', async () => {
   const s = new Scene().primary()
   const checkpointAfterPromote = () => parseMemberData(s.keys.get('members/a') ?? '').checkpointAfterPromote
   await s.cycle()

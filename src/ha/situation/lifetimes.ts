@@ -34,8 +34,8 @@ interface Lifetime {
 const isSameTerm = ({ lock }: Now): boolean => lock === 'renewed' || lock === 'idle' || lock === 'unknown'
 
 const LIFETIMES: readonly Lifetime[] = [
-  // What was noted during the election outlasts the cycle that wins the lock. A winner may have to release the lock at once, and the waits of the
-  // election then go on.
+  // What was noted during an election is still kept in the cycle that wins the lock. The winner may have to release the lock at once, and the
+  // election's waits must then continue instead of beginning anew.
   { lastsWhile: (now) => !now.hasLeader || now.lock === 'won', ends: [endVacancy] },
   { lastsWhile: isSameTerm, ends: [endAttempt, endIdleness] },
   { lastsWhile: (now) => isSameTerm(now) && ['elected', 'cut off'].includes(now.situation), ends: [endCatchUp] },
@@ -68,8 +68,8 @@ export function endExpiredState(c: Scope, facts: Facts, situation: Situation): v
 }
 
 /**
- * In a pause the host is the DBA's. The DBA may stop the agent, so no fence may run. The DBA may also exchange the data, so the agent forgets
- * what it knows about them when the pause ends. This runs before the cycle gathers its facts, because that step relies on that knowledge.
+ * In a pause the DBA controls the host and may stop the agent, so the fence is switched off. The DBA may also replace the data, so when the
+ * pause ends the agent forgets what it knows about them. This runs before the cycle gathers its facts, which would otherwise be outdated.
  */
 export async function leaveToDba(
   c: Pick<Cycle, 'settings' | 'memory' | 'fence' | 'slots' | 'dataDirectory'>,

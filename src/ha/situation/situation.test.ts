@@ -15,14 +15,14 @@ const ALL = SERVER_CONDITIONS.flatMap((server) =>
 )
 const situations = (where: (facts: Facts) => boolean) => new Set(ALL.filter(where).map(situationOf))
 
-test('each situation of the table can arise', () => {
+test('each situation in the table DUTIES arises from some combination of facts', () => {
   assert.deepEqual(
     situations(() => true),
     new Set(Object.keys(DUTIES)),
   )
 })
 
-test('outside a pause, a server that may take writes is deposed unless the DCS has granted it the lock', () => {
+test('outside a pause, a server that may be taking writes is deposed if its member is known not to hold the lock', () => {
   const mayWrite = (f: Facts) =>
     f.server === 'opening' || (['running', 'busy'].includes(f.server) && f.role !== 'standby')
   const isRefused = (f: Facts) => !['renewed', 'won', 'unconfirmed', 'unknown'].includes(f.lock)
@@ -45,7 +45,7 @@ test('only a running standby with a confirmed lock is promoted, and never in a s
   )
 })
 
-test('the time that a leader served no clients does not count the next time that it has the lock', async () => {
+test('the time that a lock holder has spent without becoming a primary does not count against it when it wins the lock again', async () => {
   const s = new Scene().leader(null).peer('b', { tags: { failover_priority: 1 } })
   s.tags = { failover_priority: 2 }
   Object.assign(s.ha.sql, { identifyTimeline: async () => null })
@@ -59,7 +59,7 @@ test('the time that a leader served no clients does not count the next time that
   }
 })
 
-test('a passed pre_promote script does not count when the member wins the lock again later', async () => {
+test('a pre_promote script that has succeeded runs again when the member loses the lock and wins it again', async () => {
   const s = new Scene().leader(null)
   s.server.prePromoteScript = 'passes'
   await s.cycle()

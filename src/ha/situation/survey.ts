@@ -116,7 +116,7 @@ async function settleLock(c: Cycle, server: Facts['server']): Promise<Facts['loc
   const isRunning = server === 'running'
   if (isRunning && !isLocked(c.view)) {
     const standing = await runForLock(c)
-    // The first read may have been outdated. A primary whose own key is there after all has lost nothing.
+    // `own key`: the first read was outdated, and a second one shows that this member still has the lock. It is then renewed as usual.
     if (standing !== 'own key') return standing
   }
   logLockOwner(c)
@@ -151,7 +151,7 @@ async function roleOf(
   known: Pick<Facts, 'server' | 'lock'>,
 ): Promise<Facts['role']> {
   const { postgres, memory } = c
-  // A new cluster has no lock yet, and acknowledges no commit until it has.
+  // A server that is being bootstrapped does not count as a primary: it has no lock yet, and acknowledges no commit until it has one.
   if (known.server === 'busy' && !memory.bootstrap.active) {
     if (memory.promotion.prePromote === 'running') return 'promoting'
     return roleClass(postgres.role) === 'primary' ? 'primary' : 'standby'

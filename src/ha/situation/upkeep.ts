@@ -18,7 +18,7 @@ import type { Cycle } from '../world.ts'
 import { type Facts, leads } from './situation.ts'
 
 interface Chore {
-  /** This is asked just before the chore, because the duty or an earlier chore may have begun to stop the server. */
+  /** Whether the chore is due. This is checked just before the chore, because the duty or an earlier chore may have begun to stop the server. */
   readonly needs: (
     c: Pick<Cycle, 'view' | 'memory' | 'clock' | 'actions' | 'postgres' | 'callbacks'>,
     facts: Facts,
@@ -32,7 +32,7 @@ function isOutsideElection(_c: unknown, { server, lock }: Facts): boolean {
   return server === 'running' && (lock === 'renewed' || lock === 'held by another')
 }
 
-/** A promotion is the only long action that is sure to leave the server open. */
+/** Whether the server is up, and no long action may be about to stop it. A promotion is the only long action that never stops the server. */
 function isOpen({ actions, postgres }: Pick<Cycle, 'actions' | 'postgres'>): boolean {
   return (actions.running?.kind ?? 'promote') === 'promote' && !isStarting(postgres.state) && postgres.isAlive()
 }

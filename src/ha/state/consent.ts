@@ -3,7 +3,7 @@ import type { Lsn } from '../../cluster/wal/lsn.ts'
 
 /** The promise that this member has given to a primary without the DCS, or has received as such a primary. Written only by failsafe.ts. */
 export interface Consent {
-  /** This agent does not know which promises were given before it started. */
+  /** When this agent started. It does not know which promises were given before then. */
   readonly agentStartedAt: Instant
   readonly at: Instant
   /** The primary that was given the promise; `null`: this member is that primary. */

@@ -22,7 +22,7 @@ function chosen(
 
 const ALL = '-1 a1 b1 b2 a2 c1'
 
-test('each mode orders the standbys by site, and keeps their order within a site', () => {
+test('each cross-site mode ranks the candidates for synchronous standby by site, and keeps their order within a site', () => {
   assert.equal(chosen('any', ALL), ALL)
   assert.equal(chosen('local_only', ALL), 'a1 a2')
   assert.equal(chosen('remote_only', ALL), 'b1 b2 c1')
@@ -31,7 +31,7 @@ test('each mode orders the standbys by site, and keeps their order within a site
   assert.equal(chosen('balanced', ALL), 'b1 c1 a1 b2 a2 -1')
 })
 
-test('a primary without a site ignores the mode', () => {
+test('a primary without a site ignores the cross-site mode', () => {
   assert.equal(chosen('remote_only', ALL, undefined, null), ALL)
   assert.equal(chosen('prefer_local', ALL, 1, null), ALL)
 })
@@ -42,7 +42,7 @@ test('a stalled standby in the preferred site comes after healthy ones elsewhere
   assert.equal(chosen('remote_only', 'a1 b1!'), 'b1!')
 })
 
-test('a quorum has voters of other sites only while the preferred ones are too few', () => {
+test('the quorum includes standbys of other sites only while the preferred sites have too few healthy ones', () => {
   assert.equal(chosen('prefer_remote', ALL, 1), 'b1 b2 c1')
   assert.equal(chosen('prefer_local', ALL, 3), 'a1 a2 -1')
   assert.equal(chosen('prefer_remote', 'a1 a2 b1!', 1), 'a1 b1!')
