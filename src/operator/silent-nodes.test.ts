@@ -37,11 +37,11 @@ async function watching(t: TestContext, layout: string, silent = new Set<string>
   return { nodes, seen, lose }
 }
 
-test('a node that answers costs one probe in a round, however many pods it has', async (t) => {
+test('a node that answers is probed only once in each round of probes, however many pods it has', async (t) => {
   assert.equal((await watching(t, 'm1@a m2@a m3@a p1@a m4@b')).seen.probes, 2)
 })
 
-test('the members of a lost node are reported within 5 s, and the reports end after a while', async (t) => {
+test('the members on a node that stops answering are reported as silent within 5 s, and the reports end within two minutes although it stays silent', async (t) => {
   const { lose } = await watching(t, 'm1@a m2@a m3@b')
   assert.deepEqual((await lose('m1 m2', 5000)).members.toSorted(), ['m1', 'm2'])
   const reports = (await lose('m1 m2', 120_000)).members.length
@@ -74,14 +74,14 @@ test('a pooler pod is not reported as lost after a short silence, or on a node t
   assert.deepEqual((await never.lose('p1', 30_000)).poolers, [])
 })
 
-test('no pooler is deleted for a route that is missing for a moment, although its probes fail at once', async (t) => {
+test('a pooler pod whose probes fail at once, as without a route, is not reported as lost after 5 s of such failures, but is after 9 s', async (t) => {
   const { lose } = await watching(t, 'p1@a p2@b', new Set(), true)
   await lose('p1', 5000)
   assert.deepEqual((await lose('', 30_000)).poolers, [])
   assert.deepEqual((await lose('p1', 9000)).poolers, ['p1'])
 })
 
-test('pods that a new list lacks are forgotten', async (t) => {
+test('before pods are listed again, the known pods of that kind and namespace are forgotten, and no others', async (t) => {
   const { nodes } = await watching(t, 'm1@a p1@a')
   nodes.forgetPods('other', 'members')
   nodes.forgetPods('', 'poolers')

@@ -4,7 +4,7 @@ import type { Instant } from '../cluster/time.ts'
 import { systemClock } from '../system/clock.ts'
 import { type Lane, WorkQueue } from './work-queue.ts'
 
-test('an item that is added during its work is worked on once more, and never by two workers at once', async () => {
+test('an item that is added again while a worker handles it is handled once more afterwards, and never by two workers at once', async () => {
   const end = new AbortController()
   const worked: string[] = []
   let atOnce = 0
@@ -32,7 +32,7 @@ test('an item that is added during its work is worked on once more, and never by
   assert.deepEqual(worked, ['a', 'a'])
 })
 
-test('an item is due again after the time that its work returns', async () => {
+test('an item is handled again after the delay that its handler returns', async () => {
   const end = new AbortController()
   let looks = 0
   const queue = new WorkQueue<string>({
@@ -51,7 +51,7 @@ test('an item is due again after the time that its work returns', async () => {
   assert.equal(looks, 3)
 })
 
-test('an early run does not cancel the one that was scheduled', async () => {
+test('an item that is added again before its scheduled run is handled at once, and the scheduled run still takes place', async () => {
   const end = new AbortController()
   const looks: (number | null)[] = [50, null]
   let count = 0
@@ -116,16 +116,16 @@ async function begunOf(...batches: readonly (readonly [Lane, string])[]): Promis
   return begun.join(' ')
 }
 
-test('the lanes urgent and progress do not wait for routine work', async () => {
+test('items in the lanes urgent and progress are started although routine items occupy all routine workers', async () => {
   const begun = await begunOf(['routine', 'a1 a2 a3 a4 a5 a6'], ['progress', 'a3 a4 a5'], ['urgent', 'a1 a6'])
   assert.equal(begun, 'a1 a2 a3 a4 a6')
 })
 
-test('a group whose work hangs does not block the others, and concurrency has a limit', async () => {
+test('a group whose items hang does not keep the items of other groups from starting, up to an overall limit of concurrent items', async () => {
   assert.equal(await begunOf(['urgent', 'a1 a2 a3 a4 b1 b2 c1 d1']), 'a1 a2 b1 c1')
 })
 
-test('urgent work that hangs for a second makes room for more, up to a limit', async () => {
+test('while urgent items hang, one more urgent item is started each second, up to a limit', async () => {
   const end = new AbortController()
   const begunAt: number[] = []
   let now = 0

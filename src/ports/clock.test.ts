@@ -5,7 +5,7 @@ import { type Clock, pollUntil } from './clock.ts'
 
 const signal = new AbortController().signal
 
-/** Each sleep moves the time on at once. */
+/** A fake clock whose `sleep` advances the time and returns at once. */
 function jumpingClock(onSleep = (): void => {}): Pick<Clock, 'now' | 'sleep'> {
   let now = 0 as Instant
   return {
@@ -17,14 +17,14 @@ function jumpingClock(onSleep = (): void => {}): Pick<Clock, 'now' | 'sleep'> {
   }
 }
 
-test('polling returns the first result, also 0, without a further pause', async () => {
+test('polling returns at once when the probe gives anything but null, undefined or false, even 0', async () => {
   const clock = jumpingClock()
   const answers = [null, false, undefined, 0, 1] as (number | false | null | undefined)[]
   assert.equal(await pollUntil(clock, { everyMs: 100, signal }, async () => answers.shift()), 0)
   assert.equal(clock.now(), 300)
 })
 
-test('polling probes a last time at its limit and then gives up', async () => {
+test('polling probes a last time when its time limit is reached, and then returns null', async () => {
   const clock = jumpingClock()
   const probes: number[] = []
   assert.equal(

@@ -14,12 +14,12 @@ async function rounds(...lengths: readonly (number | null)[]): Promise<string> {
   return `${outcome} after ${count}`
 }
 
-test('the checkpoint is repeated until it is short', async () => {
+test('a CHECKPOINT is repeated until one of them finishes quickly', async () => {
   assert.equal(await rounds(20, 10), 'done after 1')
   assert.equal(await rounds(3000, 400, 90, 40, 30), 'done after 4')
 })
 
-test('the repetition ends when a checkpoint is not much shorter, when one fails, or after eight rounds', async () => {
+test('a CHECKPOINT is not repeated if it was hardly faster than the previous one, if it has failed, or after eight rounds', async () => {
   assert.equal(await rounds(3000, 2900, 100), 'done after 2')
   assert.equal(await rounds(3000, null, 100), 'failed after 2')
   assert.equal(await rounds(...Array.from({ length: 20 }, (_, i) => 2 ** (30 - i))), 'done after 8')

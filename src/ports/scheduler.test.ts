@@ -14,7 +14,7 @@ function agent(jobs: Partial<Record<TaskName, Job>>) {
   const lines: string[] = []
   const log = { warning: (text: string) => void lines.push(text), error: (text: string) => void lines.push(text) }
   const scheduler = new Scheduler(jobs, { clock, log, problems, signal: end.signal })
-  /** One cycle each second. */
+  /** Simulates `count` cycles of the agent, one each second. */
   const cycles = async (count: number): Promise<void> => {
     for (let i = 0; i < count; i += 1) {
       await scheduler.afterCycle()
@@ -54,7 +54,7 @@ for (const [fault, job] of Object.entries(FAULTS))
     }
   })
 
-test('the tasks that block the cycle come last, and run one after the other', async () => {
+test('the tasks for which the next cycle has to wait are started last, and run one after the other', async () => {
   assert.deepEqual(NAMES.slice(-2), NAMES.filter(blocksCycle))
   const { scheduler, clock, lines, end } = agent({
     configuration: { run: async () => void (await clock.sleep(500, end.signal), lines.push('configuration')) },
@@ -73,7 +73,7 @@ test('a task that keeps throwing is retried, and its exception is logged once', 
   assert.deepEqual([runs, lines], [3, ['Unexpected exception in the background task routing']])
 })
 
-test('failures back off up to the maximum, and a success returns to the interval', async () => {
+test('the pause after a failed run of a task doubles up to a maximum, and after a success the normal interval applies again', async () => {
   const seconds: number[] = []
   const { cycles, clock } = agent({
     backupStorage: { run: () => ({ failed: seconds.push(clock.now() / 1000) !== 7 }) },
@@ -83,7 +83,7 @@ test('failures back off up to the maximum, and a success returns to the interval
   assert.deepEqual(pauses, [4, 8, 16, 32, 64, 64, 60, 4])
 })
 
-test('the schedule of a task restarts when its key changes, also during a run, and with a null key the task does not run', async () => {
+test('when the value that a task depends on (its key) changes, even during a run, its schedule starts anew; while that key is null the task does not run', async () => {
   const seconds: number[] = []
   let key: string | null = 'n1'
   const run = async (signal: AbortSignal): Promise<void> => {
@@ -99,7 +99,7 @@ test('the schedule of a task restarts when its key changes, also during a run, a
   assert.deepEqual(seconds, [10, 22])
 })
 
-test('a request to run a task waits for the run under way, and a run past its deadline is aborted and logged', async () => {
+test('a second request to run a task shares the run that is under way, and a run that exceeds its deadline is aborted and logged', async () => {
   let runs = 0
   const { scheduler, cycles, clock, lines } = agent({
     checkup: { run: async (signal) => void (runs++, await aborted(signal)) },
@@ -110,7 +110,7 @@ test('a request to run a task waits for the run under way, and a run past its de
   assert.deepEqual(lines, ['The background task checkup has not ended within 120 s'])
 })
 
-test('a task repeats between cycles at its own pace, until the agent ends', async () => {
+test('a task that asks to be repeated after 500 ms runs at that pace between the cycles, until the agent ends', async () => {
   const moments: number[] = []
   const run = (): TaskOutcome => (moments.push(clock.now()), { repeatMs: 500 })
   const { cycles, clock, end } = agent({ walSpace: { run } })
@@ -120,7 +120,7 @@ test('a task repeats between cycles at its own pace, until the agent ends', asyn
   assert.deepEqual(moments, [0, 500, 1000, 1500, 2000])
 })
 
-test('a problem is reported before the next cycle, survives a run that says nothing about it, and is logged once', async () => {
+test('a problem that a task returns is reported before the next cycle, is logged once, and stays until a run of the task explicitly clears it', async () => {
   const outcomes: TaskOutcome[] = [{ problem: 'no file' }, { problem: 'no file' }, {}, { problem: null }]
   const { scheduler, problems, lines } = agent({ backupStorage: { run: () => outcomes.shift() ?? {} } })
   void scheduler.afterCycle()

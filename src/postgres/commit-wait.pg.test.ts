@@ -60,7 +60,7 @@ test('without the library matriarch_commit_wait a cancelled commit is acknowledg
 })
 
 for (const statement of ['INSERT INTO t DEFAULT VALUES', "COMMIT PREPARED 'p'"])
-  test(`${statement} stays invisible and keeps waiting for a standby when it is cancelled and terminated`, async (t) => {
+  test(`with the library, ${statement} stays invisible and keeps waiting for a standby although its session is cancelled and terminated`, async (t) => {
     const { cluster, waitFor, begin } = await primary(t)
     const { ended, pid } = await begin(statement)
     await cluster.sql(`SELECT pg_cancel_backend(${pid}), pg_terminate_backend(${pid}), pg_sleep(0.5)`)
@@ -70,7 +70,7 @@ for (const statement of ['INSERT INTO t DEFAULT VALUES', "COMMIT PREPARED 'p'"])
     assert.equal(await cluster.sql('SELECT count(*) FROM t'), '1')
   })
 
-test('a commit reports success although it was cancelled while it waited', async (t) => {
+test('with the library, a commit that was cancelled while it waited for a standby reports success once the wait ends', async (t) => {
   const { cluster, waitFor, begin } = await primary(t)
   const cancelled = await begin('INSERT INTO t DEFAULT VALUES')
   await cluster.sql(`SELECT pg_cancel_backend(${cancelled.pid})`)
@@ -82,7 +82,7 @@ test('a commit reports success although it was cancelled while it waited', async
   assert.equal(await cluster.sql('SELECT count(*) FROM t'), '2')
 })
 
-test('a deferred termination ends the session after its commit without an error, and other statements can be cancelled', async (t) => {
+test('with the library, a session that is terminated while its commit waits is disconnected after that commit, and later statements of a session can still time out', async (t) => {
   const { cluster, waitFor, begin } = await primary(t)
   const commit = 'BEGIN; INSERT INTO t DEFAULT VALUES; COMMIT'
   const { ended, pid } = await begin(`${commit}; SELECT pg_sleep(600)`)
@@ -92,7 +92,7 @@ test('a deferred termination ends the session after its commit without an error,
   await assert.rejects(cluster.sql(`${commit}; SET statement_timeout = 50; SELECT pg_sleep(600)`), /statement timeout/)
 })
 
-test('a fast shutdown ends a commit that waits', async (t) => {
+test('with the library, a fast shutdown still disconnects a session whose commit waits for a standby', async (t) => {
   const { cluster, begin } = await primary(t)
   const { ended } = await begin('INSERT INTO t DEFAULT VALUES')
   execFileSync(join(cluster.binDir, 'pg_ctl'), ['-D', cluster.dataDir, '-m', 'fast', 'stop'])

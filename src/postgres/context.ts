@@ -19,7 +19,7 @@ import { dataDirectoryVersion } from './version.ts'
 export interface AgentHooks {
   /** The role or the state of the server has changed. */
   serverChanged(): void
-  /** The agent's own check before a promotion. While it applies, it counts as a `pre_promote` script. */
+  /** The agent's own check before a promotion. While `applies` returns true, the check is run and judged like a `pre_promote` script. */
   readonly promotionCheck: { applies(): boolean; passes(signal: AbortSignal): Promise<boolean> }
   /** Installs the files that a replica method other than `basebackup` may need. */
   prepareReplicaMethods(): Promise<void>
@@ -27,7 +27,7 @@ export interface AgentHooks {
   lastView(): ClusterView | null
 }
 
-/** What every part of the adapter gets. It contains nothing about the server: each part declares which parts of the server it needs. */
+/** What every module of the PostgreSQL adapter gets. It contains nothing about the server: each module declares for itself what it needs of that. */
 export interface Context extends Pick<Surroundings, 'agent'> {
   /** The configuration in force now; a reload replaces it. */
   readonly config: () => Config

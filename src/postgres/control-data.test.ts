@@ -19,7 +19,7 @@ max_connections setting:              100
 Data page checksum version:           0
 `
 
-test('the facts of pg_controldata are read, every item is kept as printed', () => {
+test('the output of pg_controldata is parsed into typed fields, and each item is also kept as the printed text', () => {
   const data = parseControlData(OUTPUT)
   assert.ok(data)
   const { items, ...facts } = data
@@ -38,17 +38,17 @@ test('the facts of pg_controldata are read, every item is kept as printed', () =
   assert.equal(items['pg_control last modified'], 'Fri Nov 21 03:37:00 2025')
 })
 
-test('the prefix that old versions print is removed', () => {
+test('an item of pg_controldata is also recognized with the prefix "Current", which old versions print', () => {
   const data = parseControlData('Database cluster state: in production\nCurrent wal_log_hints setting: on\n')
   assert.equal(data?.walLogHints, true)
 })
 
-test('output without a cluster state is no control data', () => {
+test('output of pg_controldata that lacks the cluster state is parsed as null', () => {
   for (const text of ['', 'pg_controldata: fatal: could not open file\n', 'Database system identifier: 1\n'])
     assert.equal(parseControlData(text), null)
 })
 
-test('checksums are on where their version is not 0', () => {
+test('data checksums count as on if pg_controldata shows a checksum version other than 0', () => {
   const state = 'Database cluster state: in production\n'
   assert.equal(parseControlData(`${state}Data page checksum version: 1\n`)?.dataChecksums, true)
   assert.equal(parseControlData(state)?.dataChecksums, false)

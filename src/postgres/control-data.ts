@@ -55,7 +55,7 @@ const CLUSTER_STATES = [
 ] as const
 export type ClusterState = (typeof CLUSTER_STATES)[number]
 
-/** Which 4 bytes of `global/pg_control` hold the state. */
+/** The index of the 4-byte word of `global/pg_control` that holds the cluster state. */
 const STATE_WORD = 4
 
 /**
@@ -98,7 +98,7 @@ async function peekControlFile(dataDir: string, count = PEEKED_WORDS): Promise<U
   }
 }
 
-/** PostgreSQL's defaults stand in for what the control file does not say. */
+/** The sizes of a WAL page and a WAL segment according to the control file, or else PostgreSQL's defaults. */
 export function walSizes(control: ControlData | null): WalSizes {
   return {
     pageBytes: Number(control?.items['WAL block size']) || 8192,

@@ -30,7 +30,7 @@ test('replacing a file through a symbolic link keeps the link', async () => {
   assert.equal(await readFile(join(root, 'real'), 'utf8'), 'two')
 })
 
-test('a file that is already right keeps its time of change', async () => {
+test('a file that already has the wanted text and mode is not rewritten', async () => {
   const path = join(root, 'same')
   assert.equal(await updateFile(path, 'x', 0o600), true)
   const { ino, mtimeMs } = await stat(path)
@@ -40,7 +40,7 @@ test('a file that is already right keeps its time of change', async () => {
   assert.equal(await updateFile(path, 'y', 0o640), true)
 })
 
-test('2.1 files in the data directory follow its mode, and files elsewhere the umask that the agent started with', async () => {
+test('2.1 files in the data directory get permissions that match its mode, and new files elsewhere get those of the umask that the agent started with', async () => {
   const dataDir = join(root, 'modes')
   await mkdir(dataDir)
   await chmod(dataDir, 0o700)
@@ -61,7 +61,7 @@ test('a path is inside a directory only if it is below it', () => {
   assert.equal(isInside('/a/..b', '/a'), true)
 })
 
-test('1.2 a data directory is empty, present, or cannot be seen', async () => {
+test('1.2 a data directory counts as empty if it is missing or has only lost+found and dot files, as present with any other file, and as inaccessible if it is no directory', async () => {
   const dataDir = join(root, 'data')
   assert.deepEqual(await inspectDataDirectory(dataDir), { kind: 'empty' })
   await mkdir(dataDir)

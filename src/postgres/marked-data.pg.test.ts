@@ -46,7 +46,10 @@ const ofRelease52 = (work: object): string => JSON.stringify({ ...work, data_dir
 const REWIND = { kind: 'rewind', fingerprint: 'before', timeline: 2, boot: 'an earlier one' }
 const CHECK_BY_HAND = 'pg_ctl -D data -l log -o "-c listen_addresses= -k $PWD" start; pg_ctl -D data stop'
 
-/** @returns the rows that a server without a leader finds after these commands; `null`: it is not started */
+/**
+ * Writes the marker, fills the data directory by the shell `commands`, and tries to start it as a primary.
+ * @returns the number of rows in the test table; `null`: the agent has refused the start
+ */
 async function rowsAfter(markerText: string, commands: string): Promise<unknown> {
   await writeFile(marker, markerText, { mode: 0o600 })
   await shell(`[ ! -e data ] || mv data "$(mktemp -d -p .)"; ${commands}`)
@@ -59,18 +62,18 @@ async function rowsAfter(markerText: string, commands: string): Promise<unknown>
   return rows
 }
 
-test('a backup or the old data that a DBA has put in the place of an interrupted copy start despite its marker', async () => {
+test('if a DBA replaces an interrupted copy with a backup or with the old data, the server starts although the marker of that copy is still there', async () => {
   for (const commands of ['cp -a backup data', 'cp -a cold data', `cp -a backup data; ${CHECK_BY_HAND}`])
     assert.equal(await rowsAfter(ofCopy, commands), 20, commands)
 })
 
-test('restored data start in spite of a marker of release 5.2', async () => {
+test('data restored from a backup start although release 5.2 has left the marker of an unfinished copy or rewind', async () => {
   for (const work of [{ kind: 'copy', places: [] }, REWIND])
     assert.equal(await rowsAfter(ofRelease52(work), `cp -a backup data; ${CHECK_BY_HAND}`), 20, work.kind)
   assert.equal(await rowsAfter(ofRelease52(REWIND), 'cp -a backup data'), 20)
 })
 
-test('the marked data do not start, even after a move to another disk or a start by hand', async () => {
+test('the data of an unfinished copy or rewind do not start, even after they were moved to another disk or started by hand', async () => {
   for (const commands of ['cp -a copy data', `cp -a copy data; ${CHECK_BY_HAND}`])
     assert.equal(await rowsAfter(ofCopy, commands), null, commands)
   assert.equal(await rowsAfter(ofRelease52({ kind: 'copy', places: [] }), 'cp -a copy data'), null)
@@ -87,7 +90,7 @@ test('with a marker of release 5.2 and no leader, an unused result of initdb is 
   assert.equal(await exists(member.dataDir), false)
 })
 
-test('a requested restart moves no marked data, although the member once had a leader', async () => {
+test('a requested restart of data with the marker of an unfinished rewind fails and leaves them in place, although the member followed a leader before', async () => {
   const { upstream } = await herd.member('node-3')
   await shell('rm -rf data; cp -a backup data')
   await member.lifecycle.follow({ upstream, role: 'replica', timeoutMs: null, reload: false }, never)

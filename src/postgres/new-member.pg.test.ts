@@ -80,7 +80,7 @@ test('5.2 and 2.8 a replica is copied and streams through its slot, with the pas
   await until(async () => (await second.ask('SHOW restore_command')) === wrapped('false', 140000), 'it was reloaded')
 })
 
-test('a change that needs a restart is pending until then, with old and new value', async () => {
+test('a parameter change that needs a restart is reported as pending, with the old and the new value, until the restart', async () => {
   const first = await herd.primary()
   first.change({ parameters: { max_connections: 120, work_mem: '5MB' } })
   await first.configuration.apply({ force: false }, never)

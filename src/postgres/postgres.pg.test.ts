@@ -205,7 +205,7 @@ test('the end of a killed primary is reported at once, and it restarts on its ti
   forget()
 })
 
-test('a changed configuration is in force after it was applied', async () => {
+test('a changed work_mem is in force in the running server after the agent has applied the configuration', async () => {
   const port = Number(b.server.ports.sql.clientAddress.split(':')[1])
   const changed = configOf('node-b', b.root, port, await postgresBinDir(), { parameters: { work_mem: '7MB' } })
   b.change(changed)

@@ -45,7 +45,7 @@ test('a marker is read as it was written, and gone when it is removed', async ()
   assert.equal(await note().read(), null)
 })
 
-test('a marker about another directory is ignored, and one that cannot be read forbids a start', async () => {
+test('a marker that names another data directory is ignored, and a marker that cannot be read forbids a start', async () => {
   const path = join(root, '.data.unfinished')
   await writeFile(path, JSON.stringify({ kind: 'copy', data_dir: '/other' }))
   assert.equal(await note().read(), null)
@@ -60,18 +60,20 @@ test('the marker is written beside the data directory even if the parent directo
   assert.deepEqual(await note().read(), { kind: 'copy' })
 })
 
-test('in a world-writable directory the marker gets a folder of its own, which is removed with it', async () => {
+test('if the parent of the data directory is world-writable, the marker gets a folder of its own, which is removed with the marker', async () => {
   await chmod(root, 0o1777)
   await note().write({ kind: 'copy' })
   assert.deepEqual(await note().read(), { kind: 'copy' })
   assert.equal((await readdir(root)).filter((name) => /^\.matriarch-\d+-\w+$/.test(name)).length, 1)
-  // The parent may be the home directory too.
+  // The parent of the data directory is passed as the home directory too, because the two may be the same.
   await new WorkNote(dataDir, [root]).remove()
   assert.equal(await note().read(), null)
   assert.deepEqual(await readdir(root), ['data'])
 })
 
-test('a marker that another user may have written causes no deletion', { skip: needsRoot }, async () => {
+test('a marker that another user may have written is ignored, so the data directory is not deleted', {
+  skip: needsRoot,
+}, async () => {
   const text = JSON.stringify({ kind: 'copy', data_dir: dataDir })
   const path = join(root, '.data.unfinished')
   const plants: readonly [string, () => Promise<unknown>][] = [
@@ -98,7 +100,9 @@ test('a marker that another user may have written causes no deletion', { skip: n
   assert.ok(await exists(join(dataDir, 'global', 'pg_control')))
 })
 
-test('where a marker cannot be removed nothing is deleted', { skip: needsRoot }, async () => {
+test('if the marker of an unfinished copy cannot be removed, the data directory is not deleted either', {
+  skip: needsRoot,
+}, async () => {
   await writeFile(join(root, '.data.unfinished'), JSON.stringify({ kind: 'copy', data_dir: dataDir }))
   await chown(join(root, '.data.unfinished'), 65533, 65533)
   await asServerUser(async () => {
@@ -120,7 +124,7 @@ test('a rewind has a marker inside the data directory too, for a volume that is 
   assert.equal(await there.read(), null)
 })
 
-test('the fingerprint changes as soon as one of the files is written, and not by itself', async () => {
+test('the fingerprint of a data directory changes when one of its files is written, and otherwise stays the same', async () => {
   const before = await dataFingerprint(dataDir)
   assert.equal(await dataFingerprint(dataDir), before)
   await writeFile(join(dataDir, 'base/1/pg_filenode.map'), 'x')
@@ -173,7 +177,7 @@ test('a copy that was never finished is removed, and not started', async () => {
   assert.equal(await note().read(), null)
 })
 
-test('without a leader neither data nor tablespaces are moved, and the problem names the marker', async () => {
+test('without a leader, neither the data nor the tablespaces of an unfinished copy are moved, and the reported problem says how to remove the marker', async () => {
   const table = join(root, 'space', 'PG_15_1')
   await mkdir(table, { recursive: true })
   await note().write({ kind: 'copy', places: [join(root, 'space')] })
@@ -189,7 +193,7 @@ test('without a leader neither data nor tablespaces are moved, and the problem n
   assert.deepEqual([await guard.isMarked(), problems.list], [false, []])
 })
 
-test('the remains of a bootstrap make room for the next attempt, but other data in their place do not', async () => {
+test('the remains of a failed bootstrap are moved aside even without a leader, but other data that have replaced them are not', async () => {
   const context = { clock: systemClock, config: () => ({ postgresql: { dataDir } }) as Config, note }
   const control = join(dataDir, 'global', 'pg_control')
   const replace = (): Promise<void> => writeFile(`${control}.new`, 'x').then(() => rename(`${control}.new`, control))
@@ -203,14 +207,14 @@ test('the remains of a bootstrap make room for the next attempt, but other data 
   assert.deepEqual(await readdir(root), ['data.failed'])
 })
 
-test('a rewind that was cut off before it wrote anything is forgotten', async () => {
+test('the marker of a rewind that was interrupted before it wrote anything is removed, and the server may start', async () => {
   await note().write(await rewindWork(dataDir, 2))
   const { guard } = guardAt({ value: 0 })
   assert.equal(await guard.startForbidden(true), null)
   assert.equal(await note().read(), null)
 })
 
-test('after a reboot, or with the marker of an older release, unchanged files do not show that pg_rewind wrote nothing', async () => {
+test('after a reboot, or with the marker of an older release, an interrupted rewind forbids a start even if the files look unchanged', async () => {
   for (const boot of [{ boot: 'an earlier one' }, {}]) {
     await note().write({ kind: 'rewind', fingerprint: await dataFingerprint(dataDir), timeline: 2, ...boot })
     const { guard, problems } = guardAt({ value: 0 })
@@ -219,7 +223,7 @@ test('after a reboot, or with the marker of an older release, unchanged files do
   }
 })
 
-test('a half rewound directory is never started, and waits for a second rewind until the HA cycle gives that up', async () => {
+test('a half-rewound data directory is never started, and stays in place for a second rewind until the HA cycle gives up and moves it aside', async () => {
   await note().write({ ...(await rewindWork(dataDir, 2)), fingerprint: 'of other files' })
   const { guard } = guardAt({ value: 0 })
   assert.equal(await guard.isHalfRewound(), true)

@@ -29,7 +29,10 @@ function cluster(path: string, system: bigint): void {
   for (const name of ['pg_hba.conf', `pg_wal/of-${system}`]) writeFileSync(join(path, name), String(system))
 }
 
-/** As pg_upgrade leaves it, with the WAL on a disk of its own. */
+/**
+ * Creates a data directory in the state that pg_upgrade from 15 to 17 leaves, with `pg_wal` as a link to another place. Each cluster's system
+ * identifier is its version number.
+ */
 async function converted(): Promise<string> {
   const data = join(mkdtempSync(join(root, 'host-')), 'data')
   cluster(data, 15n)
@@ -43,7 +46,7 @@ async function converted(): Promise<string> {
   return data
 }
 
-/** Makes the work fail at the file operation with this number, as if the agent had died. @returns whether the work came that far */
+/** Runs `work`, and makes every file operation after the first `change` ones fail, as if the agent had died. @returns whether any has failed */
 async function diesAt(change: number, work: () => Promise<void>): Promise<boolean> {
   let left = change
   for (const name of ['rename', 'rm', 'cp', 'symlink'] as const) {
@@ -66,7 +69,7 @@ for (const [decided, expected] of [
   [null, '15'],
   ['18', '15'],
 ] as const)
-  test(`with system identifier ${decided} accepted in the DCS, the data directory is that of version ${expected} after a crash at any file operation`, async () => {
+  test(`if the system identifier that the DCS has accepted for an upgrade is ${decided}, the data directory ends up with version ${expected}, despite a crash at any file operation`, async () => {
     let change = 0
     for (let hasDied = true; hasDied; change += 1) {
       const data = await converted()
@@ -90,7 +93,7 @@ test('a folder with the name of the upgrade folder that an administrator has mad
   await assert.rejects(new UpgradeFolder(data).make(), /is in the way/)
 })
 
-test('folders of the administrator stay, even with names like those of PostgreSQL', async () => {
+test('a folder that an administrator has added to the old data directory moves to the upgraded one, even if its name begins with pg_', async () => {
   const data = await converted()
   const folder = new UpgradeFolder(data)
   for (const name of ['pg_archive', 'pg_xact']) mkdirSync(join(folder.oldData, name))

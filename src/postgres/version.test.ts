@@ -16,7 +16,7 @@ const CASES: readonly (readonly [string, number, number])[] = [
 ]
 
 for (const [text, version, major] of CASES)
-  test(`'${text.trim()}' is version ${version} of major version ${major}`, () => {
+  test(`the version text '${text.trim()}' is parsed as version number ${version}, with the major version ${major}`, () => {
     assert.equal(parseVersion(text), version)
     assert.equal(majorOf(version), major)
   })

@@ -12,7 +12,10 @@ import { TeamDirectory } from './directory.ts'
 
 const TOKEN = 'token-of-the-operator'
 
-/** Creates a directory with a Teams API on loopback, and an API server that has the token and no `PostgresTeam` kind. */
+/**
+ * Creates a `TeamDirectory` whose Teams API is `listener`, on loopback. Its fake Kubernetes API has the Secret with the token, and no
+ * `PostgresTeam` kind.
+ */
 async function directoryOf(t: TestContext, listener: RequestListener, given: JsonObject = {}): Promise<TeamDirectory> {
   const server = createServer(listener).listen(0, '127.0.0.1')
   await once(server, 'listening')
@@ -55,15 +58,19 @@ const NONSENSE: readonly (readonly [string, RequestListener, RegExp])[] = [
   ['404', (_, out) => out.writeHead(404).end(), /status 404/],
   ['a web page', (_, out) => out.end('<html>'), /expected JSON .* got "<html>"/],
   ['an object without members', (_, out) => out.end('{"member": null}'), /expected JSON/],
-  ['members that are no names', (_, out) => out.end('{"member": ["ann", {"id": 1}]}'), /expected JSON/],
+  ['members that are not all strings', (_, out) => out.end('{"member": ["ann", {"id": 1}]}'), /expected JSON/],
   ['1,001 members', (_, out) => out.end(JSON.stringify(Array(1001).fill('a'))), /at most 1000/],
-  ['2 MiB', (_, out) => out.end(JSON.stringify({ member: ['ann'], id: 'x'.repeat(2 ** 21) })), /large|longer|bytes/],
+  [
+    '2 2 MiB of JSON',
+    (_, out) => out.end(JSON.stringify({ member: ['ann'], id: 'x'.repeat(2 ** 21) })),
+    /large|longer|bytes/,
+  ],
   ['a closed connection', ({ socket }) => socket.destroy(), /team a: ./],
   ['an answer that never ends', (_, out) => out.write('{"member": ['), /timed out/],
 ]
 
 for (const [what, listener, reason] of NONSENSE)
-  test(`${what} makes the list of team members count as incomplete, not as empty`, async (t) => {
+  test(`if the Teams API answers with ${what}, the list of team members counts as incomplete, not as empty`, async (t) => {
     const { members, gaps } = await (await directoryOf(t, listener)).roster('a')
     assert.equal(members.size, 0)
     assert.match(gaps.join(), reason)

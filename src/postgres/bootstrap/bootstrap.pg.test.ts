@@ -69,13 +69,13 @@ test('4.2 to 4.4 a custom bootstrap restores, recovers, promotes, and ends with 
   }
   await until(recovered, 'the end of recovery')
   member.postgres.becomes('primary')
-  // As in an agent: postgresql.conf gets the configured limits while the server still runs with the raised ones.
+  // As in a running agent, postgresql.conf gets the configured max_connections while the server still runs with the higher value of the backup.
   await member.configuration.apply({ force: false }, never)
   await member.configuration.forceForSlots({ hot_standby_feedback: 'on' }, never)
   assert.ok(await member.bootstrap.finish(never), member.log.lines.join('\n'))
   assert.match(await readFile(join(member.dataDir, 'pg_hba.conf'), 'utf8'), /scram-sha-256/)
   assert.ok(!(await exists(join(member.dataDir, 'recovery.signal'))))
-  // The server had to start with the limits of its source. The final restart has applied the configured ones.
+  // The restored server had to start with the max_connections of its source. The final restart has applied the configured value.
   assert.equal(await member.ask('SHOW max_connections'), '100')
   assert.equal(await member.ask('SHOW hot_standby'), 'on')
   assert.doesNotMatch(await readFile(join(member.dataDir, 'postgresql.conf'), 'utf8'), /recovery_target/)
@@ -89,19 +89,19 @@ test('4.1 a forbidden option, or an initdb that fails, ends the bootstrap in the
   }
 })
 
-test('4.2 a script that fails ends the bootstrap', async () => {
+test('4.2 a custom bootstrap command that exits with an error ends the bootstrap in the state `custom bootstrap failed`', async () => {
   const member = await herd.member('node-3', { bootstrap: { method: 'x', custom: { command: "sh -c 'exit 5'" } } })
   assert.equal(await member.bootstrap.create(never), false)
   assert.equal(member.postgres.state, 'custom bootstrap failed')
 })
 
-test('a script that cannot be run is named, with the advice to check PATH', async () => {
+test('if the custom bootstrap command cannot be run, the bootstrap fails, and the log names the command and advises to check PATH', async () => {
   const member = await herd.member('node-absent', { bootstrap: { method: 'x', custom: { command: 'no-such-script' } } })
   assert.equal(await member.bootstrap.create(never), false)
   assert.match(member.log.lines.join('\n'), /no-such-script cannot be run .* on the agent's PATH/)
 })
 
-test('4.4 a post_bootstrap script that fails keeps the cluster closed', async () => {
+test('4.4 a post_bootstrap script that fails makes the bootstrap fail, and its exit code is logged', async () => {
   const member = await herd.member('node-4', { bootstrap: { postBootstrap: 'false' } })
   assert.ok(await member.bootstrap.create(never))
   member.postgres.becomes('primary')

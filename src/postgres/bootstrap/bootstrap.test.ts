@@ -25,7 +25,7 @@ function config(
 
 const plain = (password: string): string => password
 
-test('a SCRAM secret is what RFC 5802 makes of password and salt', () => {
+test('the SCRAM secret is computed from password and salt as in RFC 5802, and none is computed for an empty or non-ASCII password', () => {
   assert.equal(
     scramSecret('pencil', Buffer.from('W22ZaJ0SNY7soEsUEjb6gQ==', 'base64')),
     'SCRAM-SHA-256$4096:W22ZaJ0SNY7soEsUEjb6gQ==$WG5d8oPm3OtcPnkdi4Uo7BkeZkBFzpcXkuLmtbsT4qY=:wfPLwcE6nTWhTAmQ7tl2KeoiWGPlZqQxSrmfPwDl2dU=',
@@ -43,7 +43,7 @@ test('4.4 the superuser is created or altered only if both its name and its pass
   assert.match(statement, /synchronous_commit TO local/)
 })
 
-test('4.4 replicas need a replication user, and also a rewind user if that is a separate user', () => {
+test('4.4 the bootstrap creates the replication user, and also the rewind user unless that is the superuser', () => {
   const roles = (users: Parameters<typeof config>[0]) =>
     replicaUserStatements(config(users), plain).map(({ role, statements }) => `${role} ${statements.length}`)
   assert.deepEqual(roles({}), ['replicator 6'])
@@ -59,7 +59,7 @@ test('literals are quoted correctly, whatever characters they contain', () => {
   assert.match(statement, /^DO \$rolex\$/m)
 })
 
-test('4 a custom method needs a section with a command; anything else is initdb', () => {
+test('4 a custom bootstrap method is used only if its section has a command; otherwise initdb is used', () => {
   const custom = { command: 'x' }
   assert.equal(customMethod(config({}, { method: 'initdb', custom })), null)
   assert.equal(customMethod(config({}, { method: 'pitr', custom: null })), null)

@@ -3,7 +3,7 @@ import { test } from 'node:test'
 import type { SlotFact } from '../../ports/postgres-sql.ts'
 import { isSlotOfCitus } from './own-slots.ts'
 
-test('10.7 the slots by which Citus moves and splits shards are left alone, and no others', () => {
+test('10.7 the slots that Citus creates to move or split shards are recognized by name, plugin and database, and no other slot is taken for one of them', () => {
   const isLeft = (name: string, plugin: string, database = 'shop', type = 'logical'): boolean =>
     isSlotOfCitus({ name, plugin, database, type } as SlotFact, 'shop')
   assert.ok(isLeft('citus_shard_move_slot_1_20', 'pgoutput'))

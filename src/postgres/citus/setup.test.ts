@@ -48,7 +48,7 @@ test('10.3 a new Citus group gets its database with the extension, and the crede
   assert.match((await setUp(0)).run[3] ?? '', COORDINATOR)
 })
 
-test('10.3 the setup accepts an existing database, and fails without the extension', async () => {
+test('10.3 the Citus setup succeeds if its database exists already, and fails if the extension citus is not available', async () => {
   const exists: SqlOutcome = { kind: 'error', sqlState: '42P04', message: 'exists' }
   assert.ok((await setUp(1, { DATABASE: exists })).ok)
   const missing: SqlOutcome = { kind: 'error', sqlState: '0A000', message: 'extension "citus" is not available' }

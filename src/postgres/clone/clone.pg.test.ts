@@ -37,7 +37,7 @@ const NOBODY = { username: 'nobody', password: 'x', options: {} } as const
 
 const noteOf = (member: TestMember): string => join(member.root, '.data.unfinished')
 
-test('5.2 methods are tried in their order, with their options, until one works', async () => {
+test('5.2 the replica methods are tried in the configured order, each with its options, until one succeeds', async () => {
   const seen = join(scripts, 'seen')
   const bad = await script('bad', 'exit 3')
   const own = await script(
@@ -91,7 +91,7 @@ test('5.3 a running base backup reports the copied and the total bytes', async (
   assert.ok(seen.some(({ doneBytes, totalBytes }) => doneBytes > 0 && totalBytes !== null && doneBytes < totalBytes))
 })
 
-test('a method that restores another cluster, or another version, is passed over for the next one', async () => {
+test('if a replica method restores another cluster or another major version, the next method is tried', async () => {
   const where =
     'for a in "$@"; do case $a in --datadir=*) D=${a#--datadir=};; --connstring=*) C=${a#--connstring=};; esac; done'
   const older = await script('older', `${where}\nmkdir -p "$D"; echo 9.4 > "$D/PG_VERSION"`)
@@ -115,7 +115,7 @@ printf 12345678 | dd of="$D/global/pg_control" conv=notrunc status=none`,
   await follow(member, source)
 })
 
-test('5.2 without a source only methods that need none are run; a failed one leaves nothing, unless it keeps data', async () => {
+test('5.2 without a source server only replica methods with no_leader are run, and the files of a failed method are removed unless it has keep_data', async () => {
   const half = await script(
     'half',
     'for a in "$@"; do case $a in --datadir=*) D=${a#--datadir=};; esac; done\nmkdir -p $D; echo x > $D/half; exit 1',
@@ -144,7 +144,7 @@ test('5.2 without a source only methods that need none are run; a failed one lea
   assert.ok(member.log.lines.includes('INFO keep_data is set, so the replica method starts from the existing files'))
 })
 
-test('5.4 a base backup that is cut off leaves no directory, and no marker', async () => {
+test('5.4 a base backup that is cancelled leaves neither a data directory nor a marker', async () => {
   const slow = await script('slow_basebackup', 'mkdir -p ${1#--pgdata=}; echo x > ${1#--pgdata=}/part; sleep 30')
   const binDir = await postgresBinDir()
   const member = await herd.member('node-4', {
@@ -204,7 +204,7 @@ exec ${await postgresBinDir()}/pg_basebackup "$@"`.replace('$DATA', '${1#--pgdat
   await source.ask('DROP TABLESPACE elsewhere')
 })
 
-test('5.4 after a kill during a copy, the next agent empties only the directories that this copy alone used', async () => {
+test("5.4 after an agent was killed during a copy, the next agent removes PostgreSQL's files only from the outside directories that the marker lists", async () => {
   const member = await herd.member('node-11')
   const [ours, others] = [join(scripts, 'ours'), join(scripts, 'others')]
   for (const place of [ours, others]) await mkdir(join(place, 'PG_15_202209061', '5'), { recursive: true })
@@ -244,7 +244,7 @@ test('5.6 removing a data directory removes what its links point to; a data dire
   await removeDataDirectory(dataDir, recordedLog())
 })
 
-test('5.6 a data directory that is moved aside keeps its WAL and tablespaces, and replaces an older one', async () => {
+test('5.6 a data directory that is renamed to .failed keeps its WAL and tablespaces, and replaces an older .failed directory', async () => {
   const { dataDir, wal, space } = await linked('move')
   await mkdir(`${dataDir}.failed`)
   await writeFile(join(`${dataDir}.failed`, 'old'), '')
@@ -257,7 +257,7 @@ test('5.6 a data directory that is moved aside keeps its WAL and tablespaces, an
   await rename(`${dataDir}.failed`, dataDir)
 })
 
-test('the agent checks that a copy can be made before it gives up any data', async () => {
+test('the check before a new copy reports a source that is unreachable, has no address or refuses the login, unless the replica method does not need that', async () => {
   const member = await herd.member('node-8', {})
   const elsewhere = await herd.member('node-9', { postgresql: { createReplicaMethods: ['own'] } })
   const obstacle = (of: TestMember, upstream: Upstream, basebackupOnly = false): Promise<string | null> =>
@@ -286,7 +286,7 @@ test('the agent checks that a copy can be made before it gives up any data', asy
   assert.equal(await obstacle(alone, at('postgres://127.0.0.1:1/postgres')), null)
 })
 
-test('the tablespace of the source itself is never set aside for a copy', async () => {
+test("a copy on the same host as its source fails, and leaves the source's tablespace directory untouched, if both would use that directory", async () => {
   const place = join(scripts, 'shared')
   await mkdir(place)
   await source.ask(`CREATE TABLESPACE shared LOCATION '${place}'`)

@@ -19,7 +19,7 @@ const SEGMENT = {
 }
 const LEADER = { kind: 'remote', name: 'a', standbyCluster: { host: 'a', port: '5432' } } as unknown as Upstream
 
-/** A standby whose WAL on timeline 1 consists of the text `shared`. */
+/** A fake standby whose WAL on timeline 1 is the text `shared`. `fetch` gets it the leader's segment in which timeline 3 forks off. */
 async function standby(t: TestContext): Promise<{ wal: string; fetch: () => Promise<string | null> }> {
   const dataDir = await mkdtemp(join(tmpdir(), 'mt-fork-'))
   t.after(() => rm(dataDir, { recursive: true }))
@@ -37,14 +37,14 @@ async function standby(t: TestContext): Promise<{ wal: string; fetch: () => Prom
   return { wal, fetch: () => fetchForkSegment(context, LEADER, SEGMENT, t.signal) }
 }
 
-test('the fetched segment has the WAL up to the fork, and zeros after it', async (t) => {
+test('the segment with the timeline fork, fetched from the leader, contains the WAL up to the fork point and zeros after it', async (t) => {
   const { wal, fetch } = await standby(t)
   assert.equal(await fetch(), null)
   assert.equal(await readFile(join(wal, NEWEST), 'utf8'), WAL.padEnd(32, '\0'))
   assert.deepEqual(await readdir(wal), [OWN, NEWEST])
 })
 
-test('a segment that PostgreSQL creates while the fetched one is being synced is not replaced', async (t) => {
+test('a segment that PostgreSQL creates while the agent syncs its own fetched copy of that segment is not overwritten', async (t) => {
   const { wal, fetch } = await standby(t)
   const handle = await open(wal)
   await handle.close()
@@ -54,7 +54,7 @@ test('a segment that PostgreSQL creates while the fetched one is being synced is
   assert.deepEqual(await readdir(wal), [OWN, NEWEST])
 })
 
-test('no segment is fetched for a standby whose WAL differs from the beginning of that segment', async (t) => {
+test("the fetched segment is not stored if the standby's own WAL is missing or differs from the beginning of that segment", async (t) => {
   const { wal, fetch } = await standby(t)
   await writeFile(join(wal, OWN), 'forked'.padEnd(32, '?'))
   assert.match((await fetch()) ?? '', /does not continue this member's WAL/)

@@ -30,7 +30,7 @@ const contents = (data: string) =>
   )
 const entries = async (root: string) => (await readdir(root)).filter((name) => !name.startsWith('.')).sort()
 
-test('old data stay whole beside the new copy, and deleting them leaves the new copy alone', async (t) => {
+test('old data that were set aside keep their WAL and tablespace beside the new copy, and deleting them leaves the new copy intact', async (t) => {
   const { root, data } = await layout(t)
   const aside = await setDataAside(data, 'replaced', 0, recordedLog())
   await fill(root, 'new')
@@ -40,7 +40,7 @@ test('old data stay whole beside the new copy, and deleting them leaves the new 
   assert.deepEqual(await contents(data), ['new', 'new', 'new'])
 })
 
-test('the next agent finishes the renaming after a kill at any step', async (t) => {
+test('if an agent is killed at any step of renaming the old data, WAL and tablespace directories, the next agent finishes the renaming', async (t) => {
   for (const renamed of [['data'], ['data', 'wal'], ['data', 'wal', 'space']]) {
     const { root, data } = await layout(t)
     for (const name of renamed) await rename(join(root, name), join(root, `${name}${SUFFIX}`))
@@ -51,7 +51,7 @@ test('the next agent finishes the renaming after a kill at any step', async (t) 
   }
 })
 
-test('data with the suffix .kept are never deleted, nor are old directories that a data directory still uses after it was copied back', async (t) => {
+test('old data with the suffix .kept are never deleted, nor are old WAL and tablespace directories that a copied-back data directory links to', async (t) => {
   const kept = await layout(t)
   const aside = await setDataAside(kept.data, 'kept', 0, recordedLog())
   await deleteReplacedData(kept.data, recordedLog(), 'It streams')
@@ -63,7 +63,7 @@ test('data with the suffix .kept are never deleted, nor are old directories that
   assert.deepEqual(await contents(data), ['old', 'old', 'old'])
 })
 
-test('old data are not deleted for a copy of another cluster', async (t) => {
+test('old data that were set aside are deleted only if the new copy has the same system identifier', async (t) => {
   const control = (data: string, text: string) => writeFile(join(data, 'global', 'pg_control'), text.padEnd(8192))
   const { root, data } = await layout(t)
   await mkdir(join(data, 'global'))

@@ -4,7 +4,7 @@ import { parseBaseBackupLine } from '../../cluster/reports/work-progress.ts'
 import type { Instant } from '../../cluster/time.ts'
 import { BackupProgress } from './progress.ts'
 
-test('5.3 lines of pg_basebackup --progress are understood, others are not', () => {
+test('5.3 the copied and total bytes are parsed from the progress lines of pg_basebackup, and its other lines are ignored', () => {
   const lines: readonly (readonly [string, ReturnType<typeof parseBaseBackupLine>])[] = [
     ['  2048/40960 kB (5%), 0/1 tablespace', { doneBytes: 2_097_152, totalBytes: 41_943_040 }],
     ['40961/40960 kB (100%), 2/2 tablespaces', { doneBytes: 41_944_064, totalBytes: 41_944_064 }],

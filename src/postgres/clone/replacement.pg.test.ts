@@ -20,7 +20,7 @@ after(() => herd.removeAll())
 
 const fate = (of: TestMember) => of.copies.fateOfOldData({ source: source.upstream, mayHoldRealData: false }, never)
 
-/** Asks for the fate of the old data while their directory cannot be renamed, as if it were a mount point. */
+/** Asks what a new copy would do with the old data, while their directory cannot be renamed, as if it were a mount point. */
 async function fateWhileFixed(of: TestMember): Promise<string> {
   await chmod(of.root, 0o500)
   try {
@@ -30,7 +30,7 @@ async function fateWhileFixed(of: TestMember): Promise<string> {
   }
 }
 
-test('a primary reports its replaced data until they are deleted', async () => {
+test('a primary reports old_data_kept as long as a .replaced directory with its old data exists', async () => {
   const old = `${other.dataDir}.replaced-20200101T000000000Z`
   const reported = async (): Promise<string> => {
     const seen = await other.sql.look(never)
@@ -44,13 +44,13 @@ test('a primary reports its replaced data until they are deleted', async () => {
   assert.equal(await reported(), '')
 })
 
-test('data of another database system are not rewound, and no new copy deletes them', async () => {
+test('data with another system identifier than the source are not rewound, and are not deleted for a new copy', async () => {
   assert.match(JSON.stringify(await other.recovery.rewind(source.upstream, never)), /postponed.*system identifier/)
   assert.deepEqual(await fate(other), { kind: 'kept' })
   assert.match(await fateWhileFixed(other), /refused.*may be the real data/)
 })
 
-test('a copy that fills the disk gets the room of the replaced data, once a trial backup has succeeded', async () => {
+test('if a new copy fills the disk, the old data that were set aside are deleted to make room, but only after a trial base backup has succeeded', async () => {
   const replica = await herd.member('node-4')
   assert.ok(await replica.copies.make({ source: source.upstream }, never))
   const [binDir, tool] = [await postgresBinDir(), join(replica.root, 'pg_basebackup')]
@@ -75,7 +75,7 @@ exec ${binDir}/pg_basebackup "$@"`
   )
 })
 
-test('data that cannot be kept are given up only after a trial backup has read the whole source', async () => {
+test('old data that cannot be set aside may be overwritten by a new copy, but not if a trial base backup finds a checksum error in the source', async () => {
   await source.ask('CREATE TABLE public.damaged AS SELECT generate_series(1, 1000) AS id')
   const replica = await herd.replicaOf(source, 'node-3', { postgresql: { pgpass: join(source.root, 'pgpass-3') } })
   assert.deepEqual(await fate(replica), { kind: 'replaced' })

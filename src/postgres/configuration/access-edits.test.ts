@@ -7,7 +7,7 @@ import { AccessEdits } from './access-edits.ts'
 import { printAccessFile } from './layout.ts'
 import { ManagedFiles } from './managed-files.ts'
 
-test('stock rules, adopted rules and added comments do not count as an edit; reordered rules do, and that is remembered across a rewind', async (t) => {
+test('default rules, the rules of an adopted server and added comments are no edit of pg_hba.conf; reordered rules are, even after a rewind has replaced the file', async (t) => {
   const directory = await mkdtemp(join(tmpdir(), 'access-'))
   t.after(() => rm(directory, { recursive: true }))
   const path = join(directory, 'pg_hba.conf')

@@ -5,8 +5,8 @@ import { HEADER } from './layout.ts'
 import type { ManagedFiles } from './managed-files.ts'
 
 /**
- * Access rules that were edited by hand may keep an intruder out.
- * Invariant: such edits are reported while they are in the file, and also after the agent has overwritten them.
+ * Tracks edits by hand of pg_hba.conf and the other access files. Such an edit must not be lost silently, because it may keep an intruder out.
+ * Invariant: an edit is reported while it is in the file, and also after the agent has overwritten it.
  */
 export class AccessEdits {
   readonly #managed: ManagedFiles
@@ -19,14 +19,17 @@ export class AccessEdits {
   }
 
   /**
-   * @param accepted the agent's last rules that PostgreSQL accepted; they outlive the agent, and come along with a copy
+   * Checks whether the access file at `path` has been edited by hand.
+   * @param accepted the last rules of the agent that PostgreSQL accepted. They are kept in the data directory, so they survive an agent's restart
+   * and are part of a copy.
    * @returns the edited text; `null`: there is no edit
    */
   async find(path: string, accepted: string | null, isRunning: boolean): Promise<string | null> {
     return this.#managed.inTurn(async () => {
       const present = await readText(path)
       const own = [this.#managed.textOf(path), accepted].filter((text) => text !== null)
-      // The stock rules of initdb, or of a package in `config_dir`, have never been in force for this cluster.
+      // If the server is stopped, only a file that an agent has written can be an edit. Any other has the default rules of initdb, or of a package
+      // in `config_dir`, which have never been in force for this cluster.
       const mayBeEdit = isRunning || (accepted !== null && present?.includes(HEADER))
       if (present !== null && mayBeEdit && !own.some((text) => haveSameRules(text, present)))
         this.#edits.set(path, present)
@@ -35,7 +38,7 @@ export class AccessEdits {
     })
   }
 
-  /** Call this before the file gets this text, so that an edit is saved and reported. */
+  /** Call this before writing `text` to `path`. If that would overwrite an edit, the edited file is saved as `.replaced` and reported. */
   async replace(path: string, text: string): Promise<void> {
     const edit = this.#edits.get(path)
     this.#edits.delete(path)

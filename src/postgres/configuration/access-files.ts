@@ -8,7 +8,7 @@ import type { LocalAddress } from '../connection/local-address.ts'
 import { fileModeFor, readText, updateFile } from '../files.ts'
 import { type Parameters, valueOf } from './parameters.ts'
 
-/** The files whose lines are configured (spec postgres.md 2.6). */
+/** The access files, whose lines the user can give in the configuration (spec postgres.md 2.6). */
 const FILES = {
   'pg_hba.conf': { parameter: 'hba_file', key: 'pgHba', since: 0 },
   'pg_ident.conf': { parameter: 'ident_file', key: 'pgIdent', since: 0 },
@@ -38,7 +38,7 @@ export function accessPath(file: AccessFile, config: Config): string {
   return join(config.postgresql.configDir, file)
 }
 
-/** A copy of the last rules that a running server has accepted: what a start falls back to. */
+/** The path of a copy of the last rules that a running server has accepted. A start falls back to them if newer rules are refused. */
 export function acceptedPath(file: AccessFile, config: Config): string {
   return join(config.postgresql.dataDir, `${file}.accepted`)
 }
@@ -65,8 +65,8 @@ export async function writeAccessFile(
 }
 
 /**
- * Lines that let the agent in while it does not know the passwords of a restored cluster (spec postgres.md 4.3): from
- * this host only, over the socket and each address that the local TCP host stands for or is reached from.
+ * The pg_hba.conf lines that let the agent in while it does not know the passwords of a restored cluster (spec postgres.md 4.3). They trust only
+ * this host: its Unix socket, each address that the server's local host name resolves to, and the source addresses of connections to those.
  */
 export async function trustLines(config: Config, address: LocalAddress): Promise<string[]> {
   const replicationUser = config.postgresql.replication.username ?? 'all'
@@ -78,7 +78,7 @@ export async function trustLines(config: Config, address: LocalAddress): Promise
   const { host } = address.replication
   if (host === '' || host.startsWith('/')) return lines('local', '')
   const addresses = await addressesAt(host)
-  // Each rule covers one address. In IPv6 the mask /32 would admit a whole provider.
+  // Each rule covers exactly one address. That takes /128 in IPv6, where /32 would admit the network of a whole provider.
   const hosts = addresses.flatMap((one) => lines('host', `${one}/${isIPv6(one) ? 128 : 32}`))
   return [...lines('local', ''), ...hosts]
 }

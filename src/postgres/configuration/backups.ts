@@ -39,7 +39,10 @@ export async function backupConfiguration(files: ConfigurationFileSet): Promise<
   }
 }
 
-/** Brings back every file that is missing. PostgreSQL insists on a pg_ident.conf, so without a backup it gets an empty one. */
+/**
+ * Restores each missing configuration file from its `.backup` copy. PostgreSQL needs a pg_ident.conf, so an empty one is created if there is no
+ * copy.
+ */
 export async function restoreConfiguration(files: ConfigurationFileSet, originalUmask: number): Promise<void> {
   const { dataDir, configDir } = files.postgresql
   for (const name of fileNames(files)) {
@@ -47,7 +50,7 @@ export async function restoreConfiguration(files: ConfigurationFileSet, original
     if (await exists(path)) continue
     const backup = await readOrNull(join(dataDir, `${name}.backup`))
     const text = backup ? withoutDataDirectory(backup) : name === 'pg_ident.conf' ? '' : null
-    // Debian's file includes `conf.d`, and PostgreSQL does not start without that directory.
+    // Debian's postgresql.conf includes `conf.d`, and PostgreSQL does not start without that directory.
     if (/^include_dir = 'conf\.d'/m.test(String(text))) await mkdir(join(configDir, 'conf.d'), { recursive: true })
     if (text !== null) await replaceFile(path, text, await fileModeFor(path, dataDir, originalUmask))
   }

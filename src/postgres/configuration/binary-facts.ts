@@ -15,7 +15,7 @@ export interface BinaryFacts {
   version(signal: AbortSignal): Promise<ServerVersion>
 }
 
-/** Keeps the answer as long as the executable is the same file. One found through PATH is asked each time. */
+/** Caches the version as long as the `postgres` executable is the same file. An executable that is found through PATH is run each time. */
 export function binaryFacts(commands: Commands): BinaryFacts {
   let last: { readonly identity: string; readonly version: ServerVersion } | undefined
   return {
@@ -52,7 +52,7 @@ export async function confirmedErrors(
 
 /**
  * The value that a postmaster started now would read from the files. The running one may still have another value.
- * @returns `null` where it cannot be told
+ * @returns `null` if `postgres -C` fails
  */
 export async function configuredValue(
   name: string,

@@ -103,7 +103,7 @@ export class CommitRelease {
   async #receive(signal: AbortSignal): Promise<string> {
     const { clock, files, log, sql } = this.#parts
     if (!(await this.#mayWrite())) return 'it leaves postgresql.conf alone during the pause'
-    // This kind of connection needs no `replication` line in pg_hba.conf, and can run SQL.
+    // A replication connection to a database needs no `replication` line in pg_hba.conf, and can run SQL.
     const keywords = { ...sql.superuserKeywords, replication: 'database', application_name: STRICT_PLACEHOLDER }
     const connection = sql.connector.connection(keywords)
     const ask = async (call: string): Promise<string> => {
@@ -116,7 +116,8 @@ export class CommitRelease {
       signal.throwIfAborted()
       files.standbyNames.onlySender = pid
       await files.writeServerConfiguration(signal)
-      // Only this WAL sender reloads. Every other process would log that it skips the included file with the standby names.
+      // Only this connection's WAL sender is told to reload. The file with the standby names is included by a path that only that process can open,
+      // so every other process would log that it skips the file.
       signalProcess(pid, 'SIGHUP')
       const names = await ask("current_setting('synchronous_standby_names')")
       if (names !== STRICT_PLACEHOLDER) return 'the server does not read the postgresql.conf of the agent'

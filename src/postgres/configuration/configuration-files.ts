@@ -55,7 +55,7 @@ import { Trials } from './trials.ts'
 import { type WantedParameters, wantedParameters, withTodaysNames } from './wanted-parameters.ts'
 
 const ASK_MS = 5000
-/** A start waits this long for the `postgres` program to try its settings (trials.ts), because it may fail with untried ones. */
+/** A start waits this long for the `postgres` program to check the settings (trials.ts), because an unchecked setting could make the start fail. */
 const TRIAL_BEFORE_START_MS = 30_000
 
 /** What the agent needs to write PostgreSQL's configuration files. */
@@ -85,12 +85,12 @@ export class ConfigurationFiles implements ServerFiles {
   readonly accessEdits: AccessEdits
   readonly edits: EditWatch
   readonly #manual: ManualRecovery
-  /** The agent has chosen new recovery settings, which the next write or start brings in. */
+  /** The agent has chosen new recovery settings, so the next write of the files or the next start has the `WriteReason` `takeover`. */
   #isTakingOver = false
   readonly trials: Trials
   readonly lastGood: LastGoodParameters
   readonly installed: InstalledVersion
-  /** What the server runs with or will start with; `null` before it was computed. */
+  /** The parameters that the server runs with or will start with; `null` before they were computed. */
   effective: WantedParameters | null = null
   /** The recovery settings for the next write of postgresql.conf. */
   recovery: Parameters | null = null
@@ -142,7 +142,7 @@ export class ConfigurationFiles implements ServerFiles {
     this.installed = new InstalledVersion(parts, this.#binary)
   }
 
-  /** The configuration includes the overrides for this role. */
+  /** The member's configuration, with the overrides for this role applied. */
   config(role = this.#parts.server.role): Config {
     return this.#parts.configFor(role)
   }
@@ -220,7 +220,7 @@ export class ConfigurationFiles implements ServerFiles {
     return reason
   }
 
-  /** The parameters in force, with nothing changed but what follows from `syncNames`. */
+  /** The parameters in force, with only `synchronous_standby_names` and `synchronized_standby_slots` recomputed from `syncNames`. */
   withSyncNames(): WantedParameters {
     const { parameters } = this.compute()
     const changes = [SYNC_NAMES, STANDBY_SLOTS].map((name) => [name, valueOf(parameters, name) ?? null] as const)
@@ -500,14 +500,14 @@ export class ConfigurationFiles implements ServerFiles {
     this.#isTakingOver = true
   }
 
-  /** Writes postgresql.conf as for a standby, but nothing that would make the server one: pg_rewind reads restore_command there. */
+  /** Writes a standby's postgresql.conf, because pg_rewind reads `restore_command` there. It creates no standby.signal. */
   async configureAsStandby(upstream: Upstream, signal: AbortSignal): Promise<void> {
     this.recovery = this.following(upstream).settings(this.#parts.passwordFile.path)
     await this.writeServerConfiguration(signal, this.#parts.server.role, 'takeover')
     this.edits.forgetFiles()
   }
 
-  /** Deletes recovery.conf and both signal files and forgets the settings. */
+  /** Deletes recovery.conf, standby.signal and recovery.signal, and leaves the recovery settings out of the next postgresql.conf. */
   async removeRecoverySettings(): Promise<void> {
     this.recovery = null
     await signalRecovery(this.dataDir, null)
@@ -527,13 +527,13 @@ export class ConfigurationFiles implements ServerFiles {
 
   async backupConfiguration(): Promise<void> {
     if (this.custom) return
-    // Each start ends with this call, whether it has succeeded or not.
+    // Each start ends with this call, so this is where a failed start is noted for the next start's choice of access rules.
     if (this.trust !== 'accepted only')
       this.trust = this.#parts.server.state === 'start failed' ? 'start failed' : 'all'
     await backupConfiguration(this.#fileSet)
   }
 
-  /** Brings back missing configuration after a copy, and removes the trigger file that came along (spec 2.1, 4.2). */
+  /** After a copy, restores missing configuration files, and removes a promotion trigger file that was copied along (spec 2.1, 4.2). */
   async adoptCopy(): Promise<void> {
     this.edits.forgetFiles()
     await restoreConfiguration(this.#fileSet, this.#parts.originalUmask)
@@ -549,7 +549,7 @@ export class ConfigurationFiles implements ServerFiles {
     await appendFile(join(configDir, 'pg_hba.conf'), `\n${lines.join('\n')}\n`)
   }
 
-  /** Sets up recovery after a custom bootstrap script, as the method's section says. */
+  /** Sets up recovery after a custom bootstrap script, according to `recovery_conf` and `keep_existing_recovery_conf` of the bootstrap method. */
   async recoverAsRestored({ recoveryConf, keepExistingRecoveryConf }: CustomBootstrap): Promise<void> {
     if (recoveryConf) {
       this.recovery = withTodaysNames(recoveryConf)
@@ -558,7 +558,7 @@ export class ConfigurationFiles implements ServerFiles {
     } else if (!keepExistingRecoveryConf) await this.removeRecoverySettings()
   }
 
-  /** Takes back what was provisional: the recovery settings, and the rules that let the agent in without a password. */
+  /** Removes what only the custom bootstrap needed: the recovery settings, and the rules that let the agent in without a password. */
   async endCustomBootstrap(): Promise<void> {
     this.custom = null
     await this.removeRecoverySettings()

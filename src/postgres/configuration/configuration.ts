@@ -26,7 +26,7 @@ import { Refusals } from './refusals.ts'
 
 const RELOAD_SERIES_MS = 300
 
-/** Brings configuration into a server that may be running (spec configuration.md 7.4). */
+/** Applies the configuration to PostgreSQL's files and, if it runs, to the server (spec configuration.md 7.4). */
 export class Configuration implements ServerConfiguration {
   readonly #parts: RunningParts
   readonly #files: ConfigurationFiles
@@ -35,7 +35,7 @@ export class Configuration implements ServerConfiguration {
   readonly #recovery: RecoveryCheck
   readonly #drift: Drift
   readonly #release: CommitRelease
-  /** What has to wait until this postmaster accepts connections. */
+  /** The step that has to wait until the postmaster `server` accepts connections: adopting its settings (`join`), or applying a change (`apply`). */
   #postponed: { readonly step: 'join' | 'apply'; readonly server: string | null } | null = null
   /** The configuration load time for which the agent last asked the server about pending restarts. */
   #askedFor: string | null = null
@@ -108,7 +108,7 @@ export class Configuration implements ServerConfiguration {
     if (isKnown && wanted === (valueOf(files.inForce.parameters, SYNC_NAMES) ?? null)) return
     if (wanted !== null && isSyncMode) this.#parts.log.info(`Assigning synchronous_standby_names to ${wanted}`)
     files.effective = next
-    // A standby gets synchronous standby names only for its promotion.
+    // A standby gets synchronous standby names only when it is about to be promoted, so this write counts as a `takeover`.
     await this.#writeAndReload(signal, this.#parts.sql.lastObserved?.inRecovery ? 'takeover' : 'change')
     this.#parts.sql.forgetObservation()
   }
@@ -121,7 +121,7 @@ export class Configuration implements ServerConfiguration {
   }
 
   /**
-   * Brings the configuration in force into the files and the server.
+   * Applies the current configuration to PostgreSQL's files and to the running server.
    * @param force write and reload even if nothing seems different
    */
   async apply({ force }: { readonly force: boolean }, signal: AbortSignal): Promise<void> {
@@ -144,7 +144,7 @@ export class Configuration implements ServerConfiguration {
     }
   }
 
-  /** Ends a custom bootstrap, and brings the configuration into the server. @returns false: that takes a restart */
+  /** Ends a custom bootstrap, and applies the configuration by a reload. @returns false if the server needs a restart instead */
   async applyAfterBootstrap(signal: AbortSignal): Promise<boolean> {
     const { clock, files, server, sql } = this.#parts
     await files.endCustomBootstrap()
@@ -163,7 +163,7 @@ export class Configuration implements ServerConfiguration {
   async adopt(signal: AbortSignal): Promise<void> {
     const { server } = this.#parts
     this.#postponed = { step: 'join', server: server.identity }
-    // A rewind or a new copy may replace edited access rules before the agent next reads them.
+    // Edits of the access files are recorded now, because a rewind or a new copy may replace those files before the agent next reads them.
     if (!server.isAlive())
       for (const file of accessFilesOf(this.#files.majorVersion)) await this.#files.isAccessEdited(file)
     if (!(await this.isInManualRecovery())) {
@@ -238,8 +238,8 @@ export class Configuration implements ServerConfiguration {
   }
 
   /**
-   * For a standby, a failover is a series of reloads, up to its first commits as a primary. Asking for pending restarts after each would delay
-   * the next step, so a later cycle does it.
+   * Whether this server was both in recovery and reloaded a moment ago, as in a failover, in which a standby is reloaded several times up to its
+   * first commits as a primary. Asking for pending restarts after each reload would delay the failover, so a later cycle does it.
    */
   #isInFailover(): boolean {
     const { clock, server } = this.#parts
@@ -303,7 +303,7 @@ export class Configuration implements ServerConfiguration {
     return true
   }
 
-  /** If the server is not running, its next start writes the file. */
+  /** Writes postgresql.conf and reloads the server. It does nothing if the server is not running, because the next start writes the file. */
   async #writeAndReload(signal: AbortSignal, reason: WriteReason = 'change'): Promise<void> {
     if (this.#parts.server.state !== 'running') return
     await this.#files.writeServerConfiguration(signal, this.#parts.server.role, reason)
@@ -338,7 +338,7 @@ export class Configuration implements ServerConfiguration {
     }
     this.#takeOverSyncNames(live?.get(SYNC_NAMES)?.setting)
     files.effective = files.compute()
-    // Two kinds of settings are left out: hot_standby is decided at each start, and the recovery settings by the HA cycle.
+    // Two kinds of settings are left out: hot_standby, which each start decides on, and the recovery settings, which the HA cycle applies.
     const verdicts = (await files.plan(signal)).filter(({ name }) => name !== 'hot_standby' && !isRecoverySetting(name))
     const expected = this.#announce(live ? verdicts : [])
     // If the server does not answer, a needless write and reload is safer than a missed one.
@@ -389,7 +389,7 @@ export class Configuration implements ServerConfiguration {
     return live
   }
 
-  /** Logs each change. @returns those that will wait for a restart */
+  /** Logs each parameter change. @returns the changes that will wait for a restart */
   #announce(verdicts: readonly Verdict[]): PendingRestart {
     const expected: Record<string, PendingRestart[string]> = {}
     for (const { action, replaces, value } of verdicts) {

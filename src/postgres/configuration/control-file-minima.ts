@@ -3,8 +3,7 @@ import type { PendingRestart } from '../../ports/postgres-settings.ts'
 import { type Parameters, valueOf } from './parameters.ts'
 
 /**
- * Settings of the control file that a hot standby may not go below: it would refuse to
- * start, or pause replay.
+ * The parameters that a hot standby must set at least as high as its control file records them. Otherwise it refuses to start, or pauses replay.
  */
 export const CONTROL_FILE_MINIMA: readonly {
   readonly name: string
@@ -18,7 +17,8 @@ export const CONTROL_FILE_MINIMA: readonly {
 ]
 
 /**
- * The limits that a recovery needs higher than they are configured. The server starts with `old_value`, and `new_value` waits for a restart.
+ * The parameters that are configured lower than a server in recovery needs them. The server starts with the control file's value (`old_value`), and
+ * the configured one (`new_value`) is reported as a pending restart.
  * @param control the items of pg_controldata
  */
 export function limitsToRaise(configured: Parameters, control: Readonly<Record<string, string>>): PendingRestart {

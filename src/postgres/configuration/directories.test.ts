@@ -6,7 +6,7 @@ import { type TestContext, test } from 'node:test'
 import { provideDirectories } from './directories.ts'
 import { parametersFrom } from './parameters.ts'
 
-// Permissions do not bind root.
+// Root could write to any directory, so the tests run as the user nobody.
 if (process.getuid?.() === 0) process.setuid?.(65534)
 
 async function host(t: TestContext) {
@@ -17,7 +17,7 @@ async function host(t: TestContext) {
   return { root, dataDir, pgpass: join(root, 'secrets', 'pgpass'), krbsrvname: null }
 }
 
-test('missing directories are created with the mode of the data directory, and relative ones inside it', async (t) => {
+test('missing socket and statistics directories are created with the mode of the data directory, and relative paths are resolved inside it', async (t) => {
   const places = await host(t)
   const { root, dataDir } = places
   await writeFile(join(dataDir, 'PG_VERSION'), '14\n')
@@ -30,14 +30,14 @@ test('missing directories are created with the mode of the data directory, and r
   assert.equal((await stat(join(root, 'run', 'pg'))).mode & 0o777, 0o750 & ~process.umask())
 })
 
-test('a data directory without data stays empty, and Kerberos needs no directory for passwords', async (t) => {
+test('no directory is created inside an empty data directory, and with Kerberos none is created for the password file', async (t) => {
   const places = { ...(await host(t)), krbsrvname: 'postgres' }
   const parameters = parametersFrom({ unix_socket_directories: 'sockets, ../run' })
   assert.deepEqual(await provideDirectories(places, parameters), [])
   assert.deepEqual((await readdir(places.root, { recursive: true })).sort(), ['data', 'run'])
 })
 
-test('every unusable directory is named, with its setting and the reason', async (t) => {
+test('each directory that cannot be created or written to is reported with the setting that names it and the error', async (t) => {
   const places = await host(t)
   const { root } = places
   const [file, loop, secrets] = [join(root, 'file'), join(root, 'loop'), join(root, 'secrets')]

@@ -50,7 +50,7 @@ function socketDirectories(list: string): readonly string[] {
     .filter((entry) => !entry.startsWith('@'))
 }
 
-/** @returns `null`: files can be created in it now */
+/** Creates the directory if it is missing. @returns why no file can be created in it; `null`: it is usable */
 async function provide(path: string, mode: number): Promise<string | null> {
   const refusal = await makeDirectory(path, mode).then(() => null, errorText)
   try {

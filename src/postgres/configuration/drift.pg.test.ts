@@ -59,9 +59,21 @@ for (const [what, change, override] of [
   ['overwritten without a reload', () => writeFile(main, TEMPLATE), null],
   ['truncated', () => writeFile(main, '').then(reload), ''],
   ['deleted', () => rm(main), null],
-  ['given local commits', () => appendFile(main, `${TEMPLATE}synchronous_commit = local\n`).then(reload), null],
-  ['given other standbys', () => appendFile(main, "synchronous_standby_names = 'n3'\n").then(reload), 'n3'],
-  ['put back without a reload', () => textOf(main).then((own) => overwrite().then(() => writeFile(main, own))), ''],
+  [
+    'edited to set synchronous_commit = local',
+    () => appendFile(main, `${TEMPLATE}synchronous_commit = local\n`).then(reload),
+    null,
+  ],
+  [
+    'edited to name other synchronous standbys',
+    () => appendFile(main, "synchronous_standby_names = 'n3'\n").then(reload),
+    'n3',
+  ],
+  [
+    'overwritten, reloaded, and then restored without a reload',
+    () => textOf(main).then((own) => overwrite().then(() => writeFile(main, own))),
+    '',
+  ],
   [
     'overwritten before the agent reloaded the server',
     () => overwrite().then(() => member.configuration.apply({ force: true }, never)),
@@ -74,7 +86,7 @@ for (const [what, change, override] of [
     assert.equal(member.configuration.syncOverride, override)
   })
 
-test('an edit on which HA does not depend stays and is reported, also when a pause begins', async () => {
+test('an edit of postgresql.conf that changes no setting on which HA depends is reported and left in place, also when a pause begins', async () => {
   await appendFile(main, TEMPLATE).then(reload)
   await cycle()
   member.change({ dynamic: { ...STRICT, pause: true } })
@@ -89,11 +101,11 @@ const ignored = (): string => member.problems.ignoredSettings ?? ''
 const restart = (): Promise<unknown> => member.lifecycle.restart({ timeoutMs: null }, never)
 
 for (const [what, more, drop] of [
-  ['a repair', 'wal_level = logical\n', cycle],
+  ['a repair of the file', 'wal_level = logical\n', cycle],
   ['a restart', '', restart],
   ['a new agent', '', () => replaceAgent()],
 ] as const)
-  test(`settings that ${what} drops from postgresql.conf are reported until they are configured or the .replaced file is deleted`, async () => {
+  test(`when ${what} drops settings that were added to postgresql.conf by hand, they are reported until they are configured or the .replaced file is deleted`, async () => {
     await rm(`${main}.replaced`, { force: true })
     await cyclesUntil(() => ignored() === '')
     await appendFile(main, `jit = off\ntuner.workers = '16'\n${more}`)
@@ -160,7 +172,7 @@ for (const [what, replace] of [
     },
   ],
 ] as const)
-  test(`an emergency rule in pg_hba.conf outlasts a repair and a new agent, and is reported when ${what} drops it`, async () => {
+  test(`a rule added by hand to pg_hba.conf survives a repair of postgresql.conf and a new agent, and is reported when ${what} drops it`, async () => {
     const edited = REJECT + (await textOf(hba()))
     await writeFile(hba(), edited).then(reload)
     for (const event of [cycle, overwrite, replaceAgent]) {
@@ -176,7 +188,7 @@ for (const [what, replace] of [
     await cyclesUntil(isRepaired)
   })
 
-test('a deleted pg_hba.conf is restored, a mistyped one stays, and an unmanaged pg_ident.conf is left alone', async () => {
+test('a deleted pg_hba.conf is restored, one with a typing error is left as it is, and an unmanaged pg_ident.conf is left alone', async () => {
   await member.configuration.apply({ force: true }, never)
   const [own, ident] = [await textOf(hba()), join(member.dataDir, 'pg_ident.conf')]
   await writeFile(ident, 'map a b\n')
@@ -187,7 +199,7 @@ test('a deleted pg_hba.conf is restored, a mistyped one stays, and an unmanaged 
   assert.equal(await textOf(ident), 'map a b\n')
 })
 
-test('in a pause ALTER SYSTEM outlasts a reload and is reported; afterwards it is undone', async () => {
+test('in a pause a synchronous_standby_names set by ALTER SYSTEM survives a reload and is reported; after the pause the agent removes it', async () => {
   member.change({ dynamic: { ...STRICT, pause: true } })
   await member.ask("ALTER SYSTEM SET synchronous_standby_names = ''").then(reload).then(cycle)
   await member.configuration.apply({ force: true }, never).then(cycle)
@@ -199,13 +211,13 @@ test('in a pause ALTER SYSTEM outlasts a reload and is reported; afterwards it i
   await cyclesUntil(isRepaired)
 })
 
-test("the agent's own changes of the synchronous standbys are not reported as an override", async () => {
+test("the agent's own changes of synchronous_standby_names are not mistaken for changes by another program", async () => {
   for (const names of ['n3', 'n4', 'n2'])
     await member.configuration.setSynchronousStandbyNames(names, never).then(cycle)
   assert.equal(member.configuration.syncOverride, null)
 })
 
-test('in pause a changed file is reported, and repaired afterwards', async () => {
+test('an overwritten postgresql.conf is only reported during a pause, and is repaired after the pause', async () => {
   member.change({ dynamic: { ...STRICT, pause: true } })
   await overwrite()
   await cyclesUntil(() => /changed postgresql.conf/.test(problem()))
@@ -215,7 +227,7 @@ test('in pause a changed file is reported, and repaired afterwards', async () =>
   assert.equal(member.configuration.syncOverride, '')
 })
 
-test('a file that cannot be replaced is reported, and not tried in each cycle', async () => {
+test('a postgresql.conf that cannot be replaced is reported, and the repair is not retried in each cycle', async () => {
   await rm(main)
   await mkdir(main)
   await cyclesUntil(() => /cannot be repaired.*postgresql.conf/.test(problem()))
@@ -226,7 +238,7 @@ test('a file that cannot be replaced is reported, and not tried in each cycle', 
   await cyclesUntil(isRepaired)
 })
 
-test('a reload that the server does not apply is reported until a reload takes effect', async () => {
+test('if a syntax error in an included file makes the server ignore the reload of a repaired postgresql.conf, that is reported until a reload takes effect', async () => {
   const base = join(member.dataDir, 'postgresql.base.conf')
   const good = await textOf(base)
   await overwrite()
@@ -236,7 +248,7 @@ test('a reload that the server does not apply is reported until a reload takes e
   await cyclesUntil(isRepaired)
 })
 
-test('a new agent repairs a file that was overwritten while none ran', async () => {
+test('a new agent repairs a postgresql.conf that was overwritten while no agent ran', async () => {
   member.close()
   await writeFile(main, TEMPLATE)
   member = await herd.member('node-1', { at: member, parameters, dynamic: STRICT })
@@ -244,7 +256,7 @@ test('a new agent repairs a file that was overwritten while none ran', async () 
   await cyclesUntil(isRepaired)
 })
 
-test('an edited rule is reported although the agent was down, and a rewind replaced the file before the start', async () => {
+test('a rule added to pg_hba.conf while agent and server were down is saved and reported, although a rewind replaces the file before the start', async () => {
   await member.configuration.apply({ force: true }, never)
   const own = await textOf(hba())
   await member.lifecycle.stop({ mode: 'fast', checkpoint: false, limitMs: null }, never)

@@ -38,7 +38,7 @@ export class Drift {
     this.#parts = parts
   }
 
-  /** @param isRecoveryLeft the standby's recovery settings differ, and stay because of the pause */
+  /** @param isRecoveryLeft the DBA has changed the standby's recovery settings, and the agent leaves them because the cluster is paused */
   async check(seen: Observation, isRecoveryLeft: boolean, signal: AbortSignal): Promise<void> {
     const { clock, files, server } = this.#parts
     if (seen === this.#checked || this.#isBusy || server.state !== 'running' || server.role === 'promoted') return

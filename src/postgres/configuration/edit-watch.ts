@@ -22,7 +22,9 @@ type Parts = Pick<Context, 'config' | 'log' | 'problems'> & {
   readonly server: WatchedServer
 }
 
-/** Gathers the facts for `idleEditsText`: at each write of postgresql.conf, and once after each reload. */
+/**
+ * Gathers the facts for the report of settings that have no effect (`idleEditsText`), at each write of postgresql.conf and once after each reload.
+ */
 export class EditWatch {
   readonly #parts: Parts
   readonly #managed: ManagedFiles
@@ -31,7 +33,10 @@ export class EditWatch {
   readonly #dropped = new Map<string, readonly FileLine[]>()
   /** The lines that the included files had at the first check. Only other lines count as edits. */
   #original: ReadonlySet<string> | null = null
-  /** The postmaster that has run with the agent's postgresql.conf. While it runs, any difference from that text is an edit. */
+  /**
+   * The identity of the postmaster under which the agent last wrote postgresql.conf. While it runs, any difference from the written text is an
+   * edit.
+   */
   #ranWithOwn: string | null = null
   #seen: ({ readonly loadedAt: string } & Pick<EditFacts, 'live' | 'altered' | 'included'>) | null = null
   #reportedFor: readonly unknown[] = []
@@ -42,7 +47,10 @@ export class EditWatch {
     this.#firstBootstrap = valueAt(parts.config().local, ['bootstrap', 'dcs'])
   }
 
-  /** After a copy, a rewind or a restore, the files are those of another server. */
+  /**
+   * Call this after a copy, a rewind or a restore. The files are then those of another server, so their differences from the earlier ones are no
+   * edits.
+   */
   forgetFiles(): void {
     this.#original = null
     this.#ranWithOwn = null

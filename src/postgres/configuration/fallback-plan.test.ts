@@ -12,7 +12,7 @@ const good = (name: string, setting: string, more: Partial<GoodSetting> = {}): G
   ...more,
 })
 
-test('changed, added and removed parameters fall back; another spelling is no change', () => {
+test('after a failed start, changed, added and removed parameters fall back to their last good state; the same value in another spelling is no change', () => {
   const last = [
     good('shared_buffers', '1024', { vartype: 'integer', unit: '8kB' }),
     good('min_wal_size', '80', { vartype: 'integer', unit: 'MB' }),
@@ -29,7 +29,7 @@ test('changed, added and removed parameters fall back; another spelling is no ch
   })
 })
 
-test('access, synchronous replication and recovery settings never fall back', () => {
+test('after a failed start, the settings for access, synchronous replication and recovery never fall back to older values', () => {
   const names = `listen_addresses port unix_socket_permissions hba_file ident_file ssl ssl_ca_file krb_server_keyfile
     synchronous_commit synchronous_standby_names primary_conninfo recovery_target_time data_directory`.split(/\s+/)
   const wanted = parametersFrom(Object.fromEntries(names.map((name) => [name, 'new'])))
@@ -37,7 +37,7 @@ test('access, synchronous replication and recovery settings never fall back', ()
   assert.deepEqual(planFallback(wanted, last, {}), {})
 })
 
-test("a limit never falls below the control file's value, and does not fall back if that value is unknown", () => {
+test('max_connections never falls back to less than its value in the control file, and does not fall back at all if that value is unknown', () => {
   const last = [good('max_connections', '100', { vartype: 'integer' })]
   const plan = (control: Record<string, string>) =>
     planFallback(parametersFrom({ max_connections: 900 }), last, control)

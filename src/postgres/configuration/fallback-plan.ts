@@ -6,8 +6,9 @@ import { CONTROL_FILE_MINIMA } from './control-file-minima.ts'
 import { type Parameters, valueOf } from './parameters.ts'
 
 /*
- * Invariant: a fallback gives the server nothing but what it already ran with. It covers parameters that only a start changes, so
- * it undoes no reload, such as a new archive_command. The exceptions are CHECKED_AT_START.
+ * Plans the fallback to the last good parameters after a failed start.
+ * Invariant: a fallback gives the server only values that it has already run with. Apart from `CHECKED_AT_START`, it covers only parameters that
+ * need a restart, so it does not undo a change that a reload has applied, such as a new archive_command.
  */
 
 /** A row of pg_settings of a server that has started. */
@@ -16,7 +17,7 @@ export interface GoodSetting {
   readonly setting: string
   readonly unit: string | null
   readonly vartype: string
-  /** The agent had set it. Otherwise it came from an included file, or is the default. */
+  /** The agent had set this parameter. Otherwise its value came from an included file, or is the default. */
   readonly isManaged: boolean
 }
 
@@ -41,8 +42,8 @@ export function mayFallBack(name: string): boolean {
 }
 
 /**
- * These parameters keep their configured values when a new cluster falls back. Otherwise it would lack its archive, or `post_bootstrap` would
- * fail for a reason that hides the true one.
+ * These parameters keep their configured values when a new cluster falls back to the defaults of initdb. Otherwise the cluster would not archive
+ * its WAL, or `post_bootstrap` would fail on a missing library, which would hide why the first start failed.
  */
 const KEPT_IN_NEW_CLUSTER = ['archive_mode', 'shared_preload_libraries', 'dynamic_library_path']
 
@@ -58,7 +59,7 @@ export function settingsOfInitdb(startParameters: readonly string[]): readonly G
 }
 
 /**
- * The values that replace changed ones, by name; `null`: the parameter was not set.
+ * The last good value of each parameter that has changed since the last successful start, by name; `null`: the parameter was not set then.
  * @param control the items of pg_controldata
  */
 export function planFallback(

@@ -48,14 +48,14 @@ async function faults(
   }
 }
 
-test('files as Patroni writes them show no edit that the agent would lose, whatever their spelling and comments', async () => {
+test('files as Patroni writes them yield no warning that the first start of Matriarch would lose an edit, whatever their spacing and comments', async () => {
   assert.equal(await faults({}), '')
   assert.equal(await faults({ 'pg_hba.conf': '# mine\nlocal\tall all trust # why\n\nhost all all 10.0.0.0/8 md5' }), '')
   assert.equal(await faults({ 'pg_ident.conf': 'map a b', 'postgresql.auto.conf': "work_mem = '1GB'" }), '')
   assert.equal(await faults({ 'postgresql.conf': 'work_mem = 1GB' }), '', 'this file becomes postgresql.base.conf')
 })
 
-test('a rule that was added, removed or moved by hand is named, without its options', async () => {
+test('a pg_hba.conf rule that was added, removed or moved by hand is reported, without its options, which may contain a password', async () => {
   assert.match(
     await faults({ 'pg_hba.conf': `${HBA}host app web 192.0.2.0/24 ldap ldapbindpasswd="a b"\n` }),
     /^rules_dropped: .* would drop line 5 of pg_hba.conf \| - host app web 192.0.2.0\/24 ldap \.\.\.$/,
@@ -73,7 +73,7 @@ test('the access files are compared with the rules for the present role of the s
   assert.match(await faults({ 'pg_hba.conf': 'local all all peer' }, {}, section), /drop line 1/)
 })
 
-test('settings and includes that were added or changed by hand are named, without their values', async () => {
+test('settings and include lines that were added or changed by hand are reported by name, without the values of the settings', async () => {
   const edited = `${MAIN.replace('4MB', '64MB')}app.token = 'LEAK'\ninclude_dir 'conf.d'\nsynchronous_standby_names = 'a'\n`
   const files = { 'postgresql.conf': edited, 'postgresql.auto.conf': "recovery_min_apply_delay = '1h'\n" }
   assert.match(
@@ -83,7 +83,7 @@ test('settings and includes that were added or changed by hand are named, withou
   assert.doesNotMatch(await faults(files, { synchronous_mode: true }), /LEAK|synchronous_standby_names/)
 })
 
-test('a file that cannot be read is not taken for one without edits', async () => {
+test('if postgresql.conf, pg_hba.conf or PG_VERSION is missing, the result is not_checked rather than no edits', async () => {
   for (const name of ['postgresql.conf', 'pg_hba.conf', 'PG_VERSION'])
     assert.match(await faults({ [name]: null }), /^not_checked: /)
 })

@@ -21,7 +21,7 @@ import { valueOf } from './parameters.ts'
 import { STANDBY_SLOTS } from './standby-slots.ts'
 import { type WantedParameters, wantedParameters } from './wanted-parameters.ts'
 
-/** Compares the files of a server that another agent runs with what this one would write. It only reads. */
+/** Compares the files of a server that Patroni or another agent runs with those that this agent would write. It changes nothing. */
 export async function firstStartFaults(config: Config, settings: ClusterSettings): Promise<readonly LatentFault[]> {
   const { dataDir } = config.postgresql
   const isStandby = await exists(join(dataDir, 'standby.signal'))
@@ -90,12 +90,16 @@ function ruleFaults(file: AccessFile, path: string, text: string, lines: readonl
   ]
 }
 
-/** Returns a test for whether a line has an effect that the configuration does not have. */
+/**
+ * Returns a predicate for whether a line of a PostgreSQL configuration file would lose its effect, because the agent's configuration lacks that
+ * value.
+ */
 function lossTest(
   { parameters, recoveryConf }: WantedParameters,
   settings: ClusterSettings,
 ): (name: string, value: string) => boolean {
-  // Patroni and Matriarch both choose these by themselves. The enforced parameters are on the command line, where they override the file.
+  // Patroni and Matriarch both set the following parameters by themselves, so their lines are no edits. Nor do the lines of `isEnforced` parameters
+  // matter, because the command line overrides them.
   const chosen = [
     'hba_file',
     'ident_file',
@@ -127,7 +131,7 @@ function addedIncludes(text: string, { postgresql }: Config): readonly string[] 
   return includes.filter((line) => !own.some((path) => line.includes(path))).map((line) => line.trim())
 }
 
-/** The values are left out, because they may hold secrets. */
+/** Reports by name the settings that the file at `path` would lose. Their values are left out, because they may hold secrets. */
 function settingFaults(path: string, names: readonly string[]): readonly LatentFault[] {
   if (names.length === 0) return []
   const text = `the first start of Matriarch would drop these lines of ${path}, which the configuration lacks or sets otherwise: ${names.join(', ')}`

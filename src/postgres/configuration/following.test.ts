@@ -25,7 +25,7 @@ function settings(upstream: Upstream | null, useSlots = true): Record<string, st
   return Object.fromEntries([...found].map(([name, { value }]) => [name, value]))
 }
 
-test('a standby follows through its slot, on the latest timeline, without a target or a password', () => {
+test('the recovery settings of a standby name its slot and the latest timeline, and contain no recovery target and no password', () => {
   assert.deepEqual(settings(LEADER), {
     primary_conninfo:
       'dbname=postgres user=r passfile=/pgpass host=192.0.2.2 port=5433 sslmode=prefer sslrootcert=/ca application_name=node-1 gssencmode=prefer channel_binding=prefer',
@@ -41,7 +41,7 @@ test('a standby follows through its slot, on the latest timeline, without a targ
   })
 })
 
-test('without a server to stream from, the connection is empty', () => {
+test('without a server to stream from, primary_conninfo is empty and no slot is named', () => {
   for (const upstream of [null, { ...LEADER, member: member('node-1') }, remote({ primarySlotName: 'a' })]) {
     const { primary_conninfo, primary_slot_name, recovery_target_timeline } = settings(upstream)
     assert.deepEqual([primary_conninfo, primary_slot_name, recovery_target_timeline], ['', undefined, 'latest'])
@@ -61,7 +61,7 @@ test('a standby that uses a slot connects only to the primary among several remo
   assert.deepEqual(slotOf(LEADER, false), ['', false])
 })
 
-test("a standby cluster's commands and delay replace the member's own", () => {
+test("restore_command, archive_cleanup_command and recovery_min_apply_delay of standby_cluster replace the member's own settings", () => {
   const found = settings(remote({ restoreCommand: 'r', archiveCleanupCommand: 'c', recoveryMinApplyDelay: '5' }))
   assert.deepEqual(
     [found['restore_command'], found['archive_cleanup_command'], found['recovery_min_apply_delay']],
@@ -85,8 +85,8 @@ for (const [present, version, isAlike] of [
   ['host', 120000, false],
   ['', 120000, false],
 ] as const)
-  test(`on ${version} '${present}' is ${isAlike ? 'as good as' : 'not'} the wanted connection`, () =>
+  test(`on version ${version}, primary_conninfo '${present}' ${isAlike ? 'is equivalent to' : 'differs from'} the wanted connection string`, () =>
     assert.equal(connectsAlike(present, WANTED, 'secret', version), isAlike))
 
-test('a connection without a port has 5432', () =>
+test('a connection string without a port is equivalent to one with port 5432', () =>
   assert.ok(connectsAlike('host=a', 'host=a port=5432', undefined, 120000)))

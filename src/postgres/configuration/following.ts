@@ -1,4 +1,4 @@
-/* What a standby needs to follow its upstream on the latest timeline, to no target, and with no password in its configuration. */
+/* The recovery settings with which a standby follows its upstream. They name the latest timeline, no recovery target and no password. */
 import { slotName } from '../../cluster/connections/slot-name.ts'
 import type { Config } from '../../config/types.ts'
 import type { Upstream } from '../../ports/upstream.ts'

@@ -47,7 +47,7 @@ test("from PostgreSQL 19 on the role's pg_hosts chooses the certificate; older v
   }, 'the expected certificate is presented')
 })
 
-test('a wrong line of pg_hosts keeps PostgreSQL 19 from starting, with its reason', async (t) => {
+test('an invalid line in pg_hosts keeps PostgreSQL 19 from starting, and the reported problem quotes its FATAL message; older versions start', async (t) => {
   const authority = new Authority()
   t.after(() => authority.remove())
   const member = await herd.primary('node-2')

@@ -22,7 +22,7 @@ function text(local: JsonObject, more: Partial<EditFacts> = {}, section: JsonObj
 
 const local = (parameters: JsonObject): JsonObject => ({ postgresql: { parameters } })
 
-test('a key of the local file that counts only in the DCS is named, unless it repeats the value there', () => {
+test('a key of the local file that has an effect only in the dynamic configuration is reported, unless both have the same value', () => {
   assert.equal(text({ ttl: 30, ...local({ max_connections: 100, wal_level: 'hot_standby', work_mem: '1MB' }) }), null)
   assert.equal(
     text({ ttl: 60, ...local({ max_connections: 200 }) }),
@@ -50,7 +50,7 @@ test('a setting in recovery_conf that only the agent may choose is reported, unl
   )
 })
 
-test('a dropped setting that has moved to an included file is no longer named, and a long list is cut', () => {
+test('a setting that was dropped from postgresql.conf is no longer reported once an included file has it, and a long list of names is shortened', () => {
   const dropped = 'a b c d e f g h i'.split(' ').map((name) => ({ name, value: '1', file: 'postgresql.conf' }))
   const included = [{ name: 'a', value: '1', file: 'postgresql.base.conf', isNew: true }]
   assert.match(text({}, { dropped, included }) ?? '', /^b, c, d, e, f, g and 2 more in postgresql.conf: dropped/)

@@ -1,6 +1,6 @@
 /*
- * Settings that the user has made and that have no effect. Invariant: each is named with the place where it belongs, unless it only
- * repeats the value that counts anyway.
+ * Reports settings that the user has made in a place where they have no effect. Invariant: each is reported together with the place where it
+ * belongs, unless it only repeats the value that is in force anyway.
  */
 import { isDeepStrictEqual } from 'node:util'
 import { isObject, type Json } from '../../cluster/text/json.ts'
@@ -27,7 +27,7 @@ export interface EditFacts {
   readonly recoveryConf: Parameters
   readonly written: Parameters
   readonly live: LiveSettings
-  /** Lines that the agent has removed when it wrote their file. */
+  /** Lines that were added by hand, and that the agent removed when it rewrote their file. */
   readonly dropped: readonly FileLine[]
   /** The lines of postgresql.auto.conf. */
   readonly altered: readonly FileLine[]

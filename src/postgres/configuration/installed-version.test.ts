@@ -30,7 +30,7 @@ test('a restart is pending only if the installed PostgreSQL is a later minor rel
   }
 })
 
-test('a program that is found through PATH is run once a minute', async () => {
+test('without bin_dir, the program postgres is asked for its version at most once a minute', async () => {
   const { state, installed } = host('')
   await installed.refresh(never)
   for (const [now, names] of [

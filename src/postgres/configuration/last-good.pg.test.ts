@@ -21,7 +21,7 @@ after(() => herd.removeAll())
 const restart = () => member.lifecycle.restart({ timeoutMs: null, callback: false }, never)
 const problems = (): string => member.problems.list.map(({ code, text }) => `${code}: ${text}`).join('\n')
 
-test('a server that cannot start with a change runs with the last good value, and keeps what was reloaded', async () => {
+test('a server that cannot start with a changed parameter starts with its last good value, and keeps the changes that needed only a reload', async () => {
   member.change({ parameters: { ...BAD, work_mem: '7MB' } })
   await member.configuration.apply({ force: false }, never)
   assert.equal(await restart(), 'running')
@@ -37,7 +37,7 @@ test('a server that cannot start with a change runs with the last good value, an
   assert.deepEqual([problems(), member.configuration.pendingRestart], ['', {}])
 })
 
-test('a change that is taken back before the restart is no longer pending', async () => {
+test('a parameter change that is reverted before the restart is no longer reported as a pending restart', async () => {
   for (const [parameters, pending] of [
     [{ huge_pages: 'on' }, ['huge_pages']],
     [{}, []],
@@ -48,7 +48,7 @@ test('a change that is taken back before the restart is no longer pending', asyn
   }
 })
 
-test('the next agent falls back too, when the change came while the server was down', async () => {
+test('a new agent also falls back to the last good parameters if the bad value was configured while the server was down', async () => {
   await member.lifecycle.stop({ mode: 'immediate', checkpoint: false, limitMs: null }, never)
   member.close()
   member = await herd.member('node-1', { at: member, parameters: BAD })
@@ -57,7 +57,7 @@ test('the next agent falls back too, when the change came while the server was d
   assert.match(problems(), /^parameters_reverted: /)
 })
 
-test('new access rules and synchronous standbys stay in force during a fallback', async () => {
+test('new access rules and synchronous standbys stay in force while the server runs with its last good parameters', async () => {
   const pgHba = ['host all intruder 0.0.0.0/0 reject', ...(member.config().postgresql.pgHba ?? [])]
   member.change({ parameters: { ...BAD, synchronous_standby_names: 'other' }, postgresql: { pgHba } })
   assert.equal(await restart(), 'running')
@@ -66,14 +66,14 @@ test('new access rules and synchronous standbys stay in force during a fallback'
   assert.equal(await member.ask("SELECT auth_method FROM pg_hba_file_rules WHERE user_name = '{intruder}'"), 'reject')
 })
 
-test("a server that cannot start with TLS stays down, with PostgreSQL's reason", async () => {
+test("a server whose TLS certificate is missing does not fall back to running without TLS: it stays down, and PostgreSQL's error is reported", async () => {
   member.change({ parameters: { ssl: 'on', ssl_cert_file: 'missing.crt', shared_buffers: '9MB' } })
   await member.configuration.apply({ force: false }, never)
   assert.equal(await restart(), 'failed')
   assert.match(problems(), /^cannot_start: .*FATAL: could not load server certificate file "missing.crt"[^\n]*$/)
 })
 
-test('a new cluster that cannot start with its parameters runs with those of initdb', async () => {
+test('a new cluster that cannot start with its parameters falls back to the defaults of initdb, but keeps the configured wal_level and archive_mode', async () => {
   const parameters = { ...BAD, archive_mode: 'on', wal_level: 'logical' }
   member = await herd.primary('node-2', { parameters })
   assert.deepEqual([await member.ask('SHOW wal_level'), await member.ask('SHOW archive_mode')], ['logical', 'on'])

@@ -20,7 +20,10 @@ import { type Parameters, valueOf, withParameters } from './parameters.ts'
 
 const FILE = 'postgresql.parameters.accepted'
 
-/** What ALTER SYSTEM has set is left out: no file of the agent overrides it. */
+/**
+ * Queries the parameters that the running server has started with. Those set by ALTER SYSTEM are left out, because a fallback could not override
+ * them.
+ */
 const STARTED_WITH = `SELECT pg_catalog.lower(name) AS name, setting, unit, vartype,
   (source = 'command line' OR sourcefile = $1) IS TRUE AS managed
 FROM pg_catalog.pg_settings

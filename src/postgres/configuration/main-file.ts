@@ -12,7 +12,7 @@ import { type Parameter, type Parameters, sortedParameters, valueOf } from './pa
 
 export const SYNC_NAMES = 'synchronous_standby_names'
 
-/** A custom bootstrap that is under way: access and recovery are provisional (spec postgres.md 4.2, 4.3). */
+/** A custom bootstrap that is under way, during which the access rules and recovery settings are temporary (spec postgres.md 4.2, 4.3). */
 export interface CustomBootstrap {
   readonly keepExistingRecoveryConf: boolean
   readonly recoveryConf: Parameters | null
@@ -26,7 +26,7 @@ export interface MainFileContent {
   readonly originalUmask: number
   /** The running server was not started by the agent, and reads another postgresql.conf, such as Debian's in /etc, until it restarts. */
   readonly isReadElsewhere: boolean
-  /** Synchronous mode: ALTER SYSTEM must not set synchronous_standby_names. */
+  /** The agent manages `synchronous_standby_names`, as in synchronous mode, and so removes a value that ALTER SYSTEM has set. */
   readonly ownsSyncNames: boolean
   /** The path of the extra file with `synchronous_standby_names` (standby-names-file.ts); `null`: it is not included. */
   readonly includeIfExists: string | null
@@ -99,7 +99,8 @@ async function originalInDataDirectory({ postgresql }: Config): Promise<string |
 }
 
 /**
- * ALTER SYSTEM overrides the agent's file: a forgotten primary_conninfo would make a standby follow a dead server (spec postgres.md 2.12).
+ * Removes the settings that only the agent may make from postgresql.auto.conf, which overrides the agent's file. For example, a forgotten
+ * primary_conninfo there would make a standby follow a dead server (spec postgres.md 2.12).
  * @param own the settings for a server that does not read the agent's file. A single write replaces them, so that no reload finds a standby
  * without a primary.
  */

@@ -16,7 +16,7 @@ export async function stampOf(path: string): Promise<string> {
   return found ? [found.ino, found.size, found.ctimeMs].join() : 'missing'
 }
 
-/** Tells the agent's writes of its configuration files from those of other programs. */
+/** Remembers what the agent has written to each configuration file, so that changes by other programs can be recognized. */
 export class ManagedFiles {
   readonly #parts: ManagedParts
   readonly #written = new Map<string, { readonly stamp: string; readonly text: string | null }>()
@@ -26,7 +26,7 @@ export class ManagedFiles {
     this.#parts = parts
   }
 
-  /** `unknown`: this agent has not written it yet. `touched`: it has the agent's text, but may have had another in between. */
+  /** `unknown`: this agent has not written the file yet. `touched`: the file has the agent's text, but may have had another text in between. */
   async stateOf(path: string): Promise<'unknown' | 'intact' | 'touched' | 'changed'> {
     const written = this.#written.get(path)
     if (!written) return 'unknown'
@@ -34,12 +34,12 @@ export class ManagedFiles {
     return written.text === (await readText(path)) ? 'touched' : 'changed'
   }
 
-  /** What this agent wrote last. */
+  /** The text that this agent last wrote to the file; `null`: it has not written it. */
   textOf(path: string): string | null {
     return this.#written.get(path)?.text ?? null
   }
 
-  /** Runs after all earlier work, so that an older text never replaces a newer one. */
+  /** Runs `work` after all work that was passed here earlier, so that an older text of a file never replaces a newer one. */
   inTurn<T>(work: () => Promise<T>): Promise<T> {
     const done = this.#writing.then(work)
     this.#writing = done.catch(() => undefined)
@@ -57,7 +57,7 @@ export class ManagedFiles {
       const known = this.#written.get(path)
       const text = await put()
       const stamp = await stampOf(path)
-      // Another program may have written again just now.
+      // If another program has already overwritten the file again, no stamp is recorded, so that the file does not count as intact.
       this.#written.set(path, { stamp: text === (await readText(path)) ? stamp : '', text })
       const isForeign = known ? before !== known.text : !before?.startsWith(HEADER)
       if (before && before !== text && isForeign && this.#parts.server.isAlive()) await this.keep(path, before)

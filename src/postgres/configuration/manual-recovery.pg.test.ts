@@ -30,7 +30,10 @@ async function startByHand({ config, dataDir, root, postgres }: TestMember): Pro
   postgres.becomes('replica')
 }
 
-/** A cold backup, and an archive with 20 rows. Its third segment arrives only once the file `go` exists. */
+/**
+ * Returns a stopped member whose data directory is a restored cold backup. Replaying the archive adds 20 rows, but `restore_command` blocks on the
+ * third segment until the file `go` exists.
+ */
 async function restored(signalFile: string, settings: string): Promise<TestMember> {
   const member = await herd.primary('node-1', { dynamic, bootstrap: { initdb: ['no-sync', { 'wal-segsize': '1' }] } })
   const { root, dataDir } = member
@@ -60,7 +63,7 @@ for (const [signalFile, settings] of [
   ['recovery.signal', ''],
   ['standby.signal', "recovery_target_name = 'end'\nrecovery_target_action = promote"],
 ] as const)
-  test(`a restore by hand with ${signalFile} gets all rows despite a reload, a new agent and the end of the pause`, async () => {
+  test(`a recovery that the DBA has started with ${signalFile} replays the whole archive despite a reload, a new agent and the end of the pause`, async () => {
     let member = await restored(signalFile, settings)
     await startByHand(member)
     await member.configuration.apply({ force: true }, never)
@@ -125,14 +128,16 @@ test("a DBA's primary_conninfo in postgresql.conf outlasts a restart by hand in 
   assert.notEqual(await member.configuration.recoveryDifference(upstream, never), 'none')
 })
 
-test('the recovery.signal that a replica method leaves causes no trouble later', async (t) => {
+test('a recovery.signal that a replica method has left is not later mistaken for a recovery by the DBA', async (t) => {
   let member = await herd.primary('node-1')
   const path = `${member.dataDir}/recovery.signal`
   await stop(member)
   await writeFile(path, '')
   await member.lifecycle.follow({ upstream: null, role: 'replica', timeoutMs: null, reload: false }, never)
   await member.ask('SELECT pg_promote()')
-  await t.test('a promotion removes the file', () => assert.rejects(readFile(path), { code: 'ENOENT' }))
+  await t.test('the file is gone after the member has run as a standby and was promoted', () =>
+    assert.rejects(readFile(path), { code: 'ENOENT' }),
+  )
   await t.test(
     'a recovery.signal that an earlier agent has left on a primary does not count as a manual recovery',
     async () => {
@@ -145,7 +150,7 @@ test('the recovery.signal that a replica method leaves causes no trouble later',
   )
 })
 
-test("the postmaster.pid in a snapshot on the same host does not make the source's server this member's", async () => {
+test('a snapshot that contains the postmaster.pid of a server on the same host does not count as running, and starts as a standby of that server', async () => {
   const [source, member] = [await herd.primary('node-1'), await herd.member('node-2')]
   await source.ask('CHECKPOINT')
   await promisify(execFile)('cp', ['-aT', source.dataDir, member.dataDir])

@@ -9,7 +9,10 @@ import { SYNC_NAMES } from './main-file.ts'
 import { valueOf } from './parameters.ts'
 import { configurationLoadedAt, waitForLoad } from './pending-restart.ts'
 
-/** The server resolves `hba_file` and `ident_file` at its start, and pg_settings then forgets where they came from. */
+/**
+ * Queries the settings made by ALTER SYSTEM. The paths of the access files come from pg_file_settings, because the server resolves them at its
+ * start, after which pg_settings no longer shows their source.
+ */
 const ALTERED = `SELECT pg_catalog.lower(name) AS name, setting FROM ${SERVER_SETTINGS} s
 WHERE sourcefile LIKE '%/postgresql.auto.conf'
 UNION SELECT name, setting FROM pg_catalog.pg_file_settings
@@ -45,7 +48,7 @@ export class Overrides {
     if (altered) this.#noteSyncOverride(altered)
   }
 
-  /** Asks once per reload. @param loadedAt when the server last read its files */
+  /** Looks for settings made by ALTER SYSTEM, once after each reload. @param loadedAt when the server last read its files */
   async check(loadedAt: string | null, signal: AbortSignal): Promise<void> {
     const { files, server, sql } = this.#parts
     if (loadedAt === null || this.#checked === this.#mark(loadedAt) || server.state !== 'running' || files.custom)

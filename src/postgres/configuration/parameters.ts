@@ -1,7 +1,7 @@
 import type { JsonObject } from '../../cluster/text/json.ts'
 import { textForm } from '../../cluster/text/values.ts'
 
-/** One server parameter: its name as last spelled, and its value as text. */
+/** One server parameter: its name in the letter case in which it was last given, and its value as text. */
 export interface Parameter {
   readonly name: string
   readonly value: string
@@ -11,8 +11,8 @@ export interface Parameter {
 export type Parameters = ReadonlyMap<string, Parameter>
 
 /**
- * Reads a section as configured. A null means "not set". The last spelling of a name wins. Values are written in the form administrators
- * know: booleans as `True` and `False`, which PostgreSQL reads (spec postgres.md 2.4).
+ * Reads a section of parameters from the configuration. A null means "not set". If a name occurs in several letter cases, the last one wins.
+ * Booleans become `True` and `False`, which administrators are used to and PostgreSQL accepts (spec postgres.md 2.4).
  */
 export function parametersFrom(section: JsonObject): Parameters {
   const parameters = new Map<string, Parameter>()

@@ -20,9 +20,14 @@ const row = (name: string, setting: string, more: SqlRow = {}): SqlRow => ({
 const BUFFERS = row('shared_buffers', '1024', { shown: '8MB', unit: '8kB', vartype: 'integer', flag: 'true' })
 
 for (const { title, rows, answer, expected } of [
-  { title: 'a server that reads our file waits for nothing', rows: [row('config_file', OWN)], expected: {} },
   {
-    title: 'an adopted server that reads files of its own waits for a restart',
+    title: "a server that reads the agent's postgresql.conf has no pending restart",
+    rows: [row('config_file', OWN)],
+    expected: {},
+  },
+  {
+    title:
+      "an adopted server that reads another postgresql.conf than the agent's has a pending restart for config_file",
     rows: [row('config_file', DEBIAN)],
     expected: { config_file: { old_value: DEBIAN, new_value: OWN } },
   },
@@ -34,13 +39,13 @@ for (const { title, rows, answer, expected } of [
     expected: { shared_buffers: { old_value: '8MB', new_value: '16MB' } },
   },
   {
-    title: 'a pending_restart flag is ignored once its change was taken back',
+    title: 'a pending_restart flag is ignored if the files have the running value again',
     rows: [BUFFERS],
     answer: { code: 0, stdout: '1024\n' },
     expected: {},
   },
   {
-    title: 'the next value is a question mark if the program postgres fails',
+    title: 'the new value of a pending restart is shown as a question mark if the program postgres fails to report it',
     rows: [BUFFERS],
     answer: { code: 1, stdout: '' },
     expected: { shared_buffers: { old_value: '8MB', new_value: '?' } },

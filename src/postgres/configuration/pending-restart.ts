@@ -43,7 +43,7 @@ export async function waitForLoad(
 
 /**
  * What a restart by the agent would change in the running server.
- * @param written what the agent's postgresql.conf has, from which a start also takes its command line
+ * @param written the settings in the agent's postgresql.conf; a start passes some of them on the command line too
  * @returns `null`: the server does not answer
  */
 export async function askPendingRestart(

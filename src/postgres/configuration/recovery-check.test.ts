@@ -69,7 +69,7 @@ function standby(t: { after(end: () => void): void }) {
 
 const NEW = { archive_cleanup_command: 'new' }
 
-test('the files of a standby that follows as wanted are looked at once a minute, not in each cycle', async (t) => {
+test('the files of a standby whose recovery settings are as wanted are read once a minute, not in each cycle', async (t) => {
   const { world, difference } = standby(t)
   for (world.nowMs = 0; world.nowMs < 60_000; world.nowMs += 10_000) assert.equal(await difference(), 'none')
   assert.equal(world.looks, 1)
@@ -100,7 +100,7 @@ test('in a pause a missing standby.signal causes no restart, even with a new ups
   assert.equal(await difference(NEW), 'restart')
 })
 
-test('new wanted settings, another postmaster and a pending rewrite are noticed at once', async (t) => {
+test('the recovery settings are compared again at once if the wanted ones change, the postmaster changes, or an adopted postgresql.conf has yet to be rewritten', async (t) => {
   const { world, server, files, difference } = standby(t)
   assert.equal(await difference(), 'none')
   assert.notEqual(await difference(NEW), 'none')
@@ -115,7 +115,7 @@ test('new wanted settings, another postmaster and a pending rewrite are noticed 
 
 const LINES = `primary_conninfo = '${RIGHT}'\nprimary_slot_name = n\narchive_cleanup_command = new\n`
 
-test('one change causes one reload, and a reload that has changed nothing is repeated', async (t) => {
+test('no second reload is requested right after a reload, but one is if the recovery settings still differ a second later', async (t) => {
   const { world, server, difference } = standby(t)
   world.written = LINES
   server.reloadedAt = 0
@@ -142,7 +142,7 @@ for (const [version, forWrapper, forCommand] of [
   [130000, 'none', 'restart'],
   [140000, 'reload', 'reload'],
 ] as const)
-  test(`on ${version} adding the agent's wrapper to restore_command needs the action '${forWrapper}', and a new password only a reload`, async (t) => {
+  test(`on version ${version}, adding the agent's wrapper to restore_command needs the action '${forWrapper}', and a new password needs only a reload`, async (t) => {
     const { world, files, difference } = standby(t)
     files.majorVersion = version
     world.live['restore_command'] = 'fetch'

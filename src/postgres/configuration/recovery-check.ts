@@ -19,7 +19,10 @@ import { liveSettings } from './live-settings.ts'
 import { autoConfPath, mainFilePath } from './main-file.ts'
 import { valueOf } from './parameters.ts'
 
-/** The user can change the files too, but reading them is costly. So a check that finds no difference stays valid for this long. */
+/**
+ * A check that finds no difference stays valid for this long. It has to be repeated, because the user can change the files, but reading them is
+ * costly.
+ */
 const NOTHING_DIFFERS_MS = 60_000
 /** For so long a session and the WAL receiver may still show the settings from before a reload. */
 const RELOAD_MS = 1000

@@ -30,7 +30,7 @@ const start = (member: TestMember) =>
 const stop = (member: TestMember) => member.lifecycle.stop({ mode: 'fast', checkpoint: false, limitMs: null }, never)
 const problems = (member: TestMember) => member.problems.list.map(({ text }) => text)
 
-test('rules that PostgreSQL refuses are reported with their line, and taken out before the next start', async () => {
+test('pg_hba rules that PostgreSQL refuses are reported with their line number, and the file gets the last accepted rules back, so that a restart succeeds', async () => {
   const member = await herd.primary('node-1', { postgresql: { pgHba: GOOD } })
   await look(member)
   assert.deepEqual(problems(member), [])
@@ -91,7 +91,7 @@ test('a value that PostgreSQL refuses leaves the last good one in force, also th
   assert.equal(await member.ask('SHOW log_timezone'), 'UTC')
 })
 
-test('misspelled parameters and unreadable values are reported as long as they last', async () => {
+test('misspelled parameter names and invalid values are reported, also after a restart, until they are removed from the configuration', async () => {
   const member = await herd.primary('node-1')
   member.change({
     parameters: { max_conections: 7, shared_buffers: '12XB', log_statement: 'sometimes', work_mem: '5MB' },
@@ -122,7 +122,7 @@ test('an invalid value that was configured while the server was down is left out
   )
 })
 
-test('a read-only parameter is named at once, and a restart leaves it out', async () => {
+test('a configured read-only parameter is reported at once, and is left out so that a restart succeeds', async () => {
   const member = await herd.primary('node-1')
   member.change({ parameters: { server_encoding: 'UTF8', block_size: 8192 } })
   await member.configuration.apply({ force: false }, never)
@@ -133,7 +133,7 @@ test('a read-only parameter is named at once, and a restart leaves it out', asyn
   assert.deepEqual([atOnce, problems(member)], [told, told])
 })
 
-test('a new cluster starts without what PostgreSQL refuses, also where its message names no parameter', async () => {
+test('a new cluster starts without the settings that PostgreSQL refuses, even if the error message of PostgreSQL names no parameter', async () => {
   const refused = { default_with_oids: 'on', timezone_abbreviations: 'Mars', max_stack_depth: '1TB', lc_time: 'xx_XX' }
   const together = { log_parser_stats: 'on', log_statement_stats: 'on' }
   const parameters = { ...refused, ...together, server_encoding: 'UTF8', include: '/dev/null', work_mem: '7MB' }
@@ -148,7 +148,7 @@ test('a new cluster starts without what PostgreSQL refuses, also where its messa
   assert.match(problems(member).join(), /^PostgreSQL refuses default_with_oids = 'on', timezone_abbreviations/)
 })
 
-test('a mistake in a file of the DBA is reported before the next start fails on it', async () => {
+test('a mistake in postgresql.base.conf, on which the next start would fail, is reported with its line after a reload', async () => {
   const member = await herd.primary('node-1')
   await look(member)
   const included = join(member.dataDir, 'postgresql.base.conf')
@@ -170,7 +170,7 @@ test('a mistake in a file of the DBA is reported before the next start fails on 
   assert.deepEqual(problems(member), [])
 })
 
-test('a library is left out until it is installed, because it would refuse all sessions or keep the server down', async () => {
+test('a preload library is left out until it is installed, because PostgreSQL would otherwise refuse all sessions or not start', async () => {
   const member = await herd.primary('node-1')
   await look(member)
   const missing = join(member.dataDir, 'new_extension')
@@ -204,7 +204,7 @@ test('a setting that is gone from the files and needs a restart, as after a prom
   assert.deepEqual(problems(member), [])
 })
 
-test('a value that names an object of another database is not refused', async () => {
+test("a default_text_search_config that does not exist in the agent's database is written and not reported, because another database may have it", async () => {
   const member = await herd.primary('node-1')
   await look(member)
   member.change({ parameters: { default_text_search_config: 'public.of_the_shop' } })
@@ -226,7 +226,7 @@ test('a parameter that is in neither the parameter table nor --describe-config i
   )
 })
 
-test('a trigger file in recovery_conf is no problem, also where PostgreSQL has none any more', async () => {
+test('trigger_file in recovery_conf is not reported as a problem, even on versions that have no such setting any more', async () => {
   const settings = { postgresql: { recoveryConf: { trigger_file: 'go' } } }
   const standby = await herd.replicaOf(await herd.primary('node-1'), 'node-2', settings)
   await standby.configuration.apply({ force: true }, never)

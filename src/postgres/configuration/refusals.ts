@@ -191,7 +191,7 @@ export class Refusals {
   }
 }
 
-/** The line number is that of the configured rules, without the agent's header. */
+/** The error text for a refused rule. Its line number counts only the configured rules, not the header that the agent writes before them. */
 function complaint(row: SqlRow): string {
   const line = Number(row['line_number']) - (HEADER.split('\n').length - 1)
   return `line ${line}: ${inOneLine(nullableText(row, 'error') ?? '', 150)}`

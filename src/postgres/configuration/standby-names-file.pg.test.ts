@@ -22,7 +22,7 @@ before(async () => {
   await leaveRoot()
   primary = await herd.primary()
 })
-// The primary has too few slots for the standbys of all tests.
+// Drops the slots of earlier tests, because max_replication_slots is too low for the standbys of all tests.
 beforeEach(() => primary.ask('SELECT pg_drop_replication_slot(slot_name) FROM pg_replication_slots WHERE NOT active'))
 after(() => herd.removeAll())
 
@@ -51,7 +51,7 @@ async function commit(member: TestMember, port = member.port): Promise<string> {
   return outcome || 'waits'
 }
 
-/** @returns the checkpointer's pid, for the `SIGCONT` */
+/** Suspends the checkpointer, so that it handles no reload. @returns its PID, with which the caller resumes it */
 async function freezeCheckpointer(member: TestMember): Promise<number> {
   const idle = "SELECT pid FROM pg_stat_activity WHERE wait_event = 'CheckpointerMain'"
   await until(async () => Boolean(await member.ask(idle)), 'the checkpointer has started', LIMIT_MS)
@@ -81,10 +81,15 @@ test('a base backup and a file copy of a standby in strict mode do not inherit i
 })
 
 for (const [mode, dynamic, names, outcome] of [
-  ['without strict mode a promoted standby that has no standby of its own commits', ON, null, 'acknowledged'],
-  ['in strict mode the first commit waits', STRICT, 'other', 'waits'],
+  [
+    'without strict mode a promoted standby that has no standby of its own acknowledges commits',
+    ON,
+    null,
+    'acknowledged',
+  ],
+  ['in strict mode the first commit of a promoted standby waits for a synchronous standby', STRICT, 'other', 'waits'],
 ] as const)
-  test(`${mode}, although the checkpointer handles no reload`, async () => {
+  test(`${mode}, even while the checkpointer is suspended and handles no reload`, async () => {
     const standby = await standbyWith(dynamic)
     const pid = await freezeCheckpointer(standby)
     try {
@@ -96,7 +101,7 @@ for (const [mode, dynamic, names, outcome] of [
     }
   })
 
-test('without strict mode a promoted standby commits although an error in its configuration makes it ignore reloads', async () => {
+test('without strict mode a promoted standby acknowledges commits although an error in its configuration makes it ignore reloads', async () => {
   const standby = await standbyWith(ON)
   await appendFile(join(standby.dataDir, 'postgresql.base.conf'), 'work_men = 1\n')
   await standby.configuration.setSynchronousStandbyNames('other', never)
@@ -104,7 +109,7 @@ test('without strict mode a promoted standby commits although an error in its co
   assert.equal(await commit(standby), 'acknowledged')
 })
 
-test('the placeholder follows strict mode and the pause, and a standby that is promoted after an uninstall commits', async () => {
+test('a standby has the placeholder in strict mode but not during a pause, so it acknowledges commits if it is then promoted by hand without an agent', async () => {
   const standby = await standbyWith(ON)
   for (const [dynamic, names] of [
     [STRICT, STRICT_PLACEHOLDER],
@@ -186,7 +191,7 @@ async function commitsSoon(member: TestMember, meanwhile: () => Promise<void> = 
 
 const hasReceiver = async (member: TestMember) => Boolean(await member.ask('SELECT pid FROM pg_stat_replication'))
 
-test('without strict mode the first commit waits for another standby, although the checkpointer handles no reload', async () => {
+test('without strict mode, the first commit of a promoted standby that expects other standbys waits for one, even while its checkpointer is suspended', async () => {
   const standby = await standbyOfThree()
   const pid = await freezeCheckpointer(standby)
   try {
@@ -199,7 +204,7 @@ test('without strict mode the first commit waits for another standby, although t
   }
 })
 
-test('the agent releases commits that wait although synchronous_standby_names is empty, until it names a standby or the checkpointer is free', async () => {
+test('while a suspended checkpointer keeps commits waiting despite an empty synchronous_standby_names, the agent releases them, and stops doing so when it names a standby or the checkpointer resumes', async () => {
   const lone = await standbyOfThree()
   const pid = await freezeCheckpointer(lone)
   try {
@@ -229,7 +234,7 @@ test('the agent releases commits that wait although synchronous_standby_names is
   assert.equal(await commit(lone), 'acknowledged')
 })
 
-test('without strict mode a promoted standby with the placeholder commits although it ignores reloads', async () => {
+test('without strict mode a promoted standby acknowledges commits although a configuration error keeps a reload from removing its placeholder', async () => {
   const standby = await standbyOfThree()
   await appendFile(join(standby.dataDir, 'postgresql.base.conf'), 'work_men = 1\n')
   standby.configuration.expectStandbys(false)
@@ -239,7 +244,7 @@ test('without strict mode a promoted standby with the placeholder commits althou
   assert.equal(await standby.ask('SHOW synchronous_standby_names'), STRICT_PLACEHOLDER)
 })
 
-test('without strict mode a standby with the placeholder commits if it is promoted by hand after its agent has died', async () => {
+test('without strict mode a standby with the placeholder acknowledges commits if it is promoted by hand after its agent has died', async () => {
   const standby = await standbyOfThree()
   assert.equal(await standby.configuration.recoveryDifference(primary.upstream, never), 'none')
   standby.close()

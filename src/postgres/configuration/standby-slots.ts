@@ -16,7 +16,10 @@ interface SlotsInput {
   readonly syncNames: string | null | undefined
 }
 
-/** The standbys that must have WAL before the consumer of a failover slot gets it (17 and later). */
+/**
+ * Computes `synchronized_standby_slots` (17 and later): the slots of the standbys that must have WAL before the consumer of a failover slot gets
+ * it.
+ */
 export function standbySlots(configured: Parameters, input: SlotsInput): Record<string, string | null> {
   const { config, settings, role, syncNames, version } = input
   if (version < 170000) return {}

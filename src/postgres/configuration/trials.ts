@@ -10,8 +10,8 @@ import { printSettings } from './layout.ts'
 const RETRY_MS = 60_000
 
 /**
- * Lets the program `postgres` read settings before a server gets them. It reads them from a file of their own, so a fault in the user's
- * files cannot change the answer, and no secret shows in the process list.
+ * Tests settings by letting the program `postgres` read them before a server gets them. The settings are passed in a separate file, so a fault in
+ * the user's files cannot change the answer, and no secret shows in the process list.
  */
 export class Trials {
   readonly #parts: Pick<Context, 'clock' | 'commands'>
@@ -34,7 +34,10 @@ export class Trials {
     for (const [key, answer] of this.#answers) if (which === 'all' || answer !== 'accepted') this.#answers.delete(key)
   }
 
-  /** Gives the answers by lower-case name. Only the first caller waits for a trial, and a late answer serves later callers. */
+  /**
+   * Returns the answers that are known for these settings, by lower-case name. Only the caller that starts a trial waits for it, for at most
+   * `waitMs`. An answer that comes later is cached for the next call.
+   */
   async of(settings: readonly Setting[], waitMs: number, signal: AbortSignal): Promise<ReadonlyMap<string, Trial>> {
     const answerTo = (one: Setting): Trial | undefined => this.#answers.get(keyOf(one))
     const open = settings.filter((one) => answerTo(one) === undefined)
@@ -77,7 +80,7 @@ export class Trials {
   }
 
   async #try(settings: readonly Setting[], signal: AbortSignal): Promise<Trial> {
-    // The temporary directory may be on a disk that is full.
+    // `/dev/shm` is preferred, because the temporary directory may be on a disk that is full.
     const directory = await mkdtemp('/dev/shm/matriarch-settings-').catch(() =>
       mkdtemp(join(tmpdir(), 'matriarch-settings-')),
     )

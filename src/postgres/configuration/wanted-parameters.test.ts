@@ -79,7 +79,7 @@ const CASES: readonly (readonly [configured: JsonObject, given: Given, result: R
 ]
 
 for (const [configured, given, result] of CASES)
-  test(`${JSON.stringify(configured)} with ${JSON.stringify(given)} gives ${JSON.stringify(result)}`, () => {
+  test(`the configured parameters ${JSON.stringify(configured)}, on a member with ${JSON.stringify(given)}, make the agent want ${JSON.stringify(result)}`, () => {
     const { parameters } = wanted(configured, given)
     for (const [name, value] of Object.entries(result)) assert.equal(valueOf(parameters, name) ?? null, value, name)
   })
@@ -91,7 +91,7 @@ test('a recovery setting in parameters moves to recovery_conf, and overrides the
   assert.equal(found.parameters.has('restore_command'), false)
 })
 
-test('an old recovery setting is translated, unless its current name is given too', () => {
+test('a recovery setting from before PostgreSQL 12 is translated to its current name, unless that name is configured too', () => {
   const today = (given: JsonObject) => plain(withTodaysNames(parametersFrom(given)))
   assert.deepEqual(today({ pause_at_recovery_target: false }), { recovery_target_action: 'promote' })
   assert.deepEqual(today({ pause_at_recovery_target: true }), { recovery_target_action: 'pause' })
@@ -99,7 +99,7 @@ test('an old recovery setting is translated, unless its current name is given to
   assert.deepEqual(today({ ...both, pause_at_recovery_target: false, trigger_file: 'old' }), both)
 })
 
-test('a recovery gets the limits of pg_control where they are higher, or none is configured', () => {
+test('a server in recovery gets a limit such as max_connections from pg_control if the configured value is lower or missing', () => {
   const control = {
     'max_connections setting': '200',
     'max_wal_senders setting': '5',

@@ -23,7 +23,7 @@ interface Member extends SyncNamesFacts {
 
 type Changes = Record<string, string | null>
 
-/** Where the agent's value replaces the user's. Each rule sees the results of the earlier ones. */
+/** The rules by which the agent replaces values that the user has configured. Each rule sees the results of the earlier ones. */
 const RULES: readonly ((given: Parameters, member: Member) => Changes)[] = [
   (_, { config }) => ({ ...derivedParameters(config), config_file: null }),
   (given) => (/^hot_standby$/i.test(valueOf(given, 'wal_level') ?? '') ? { wal_level: 'replica' } : {}),
@@ -34,7 +34,7 @@ const RULES: readonly ((given: Parameters, member: Member) => Changes)[] = [
   (given, { config }) => (config.citus ? citusParameters(given, config) : {}),
 ]
 
-/** What the configuration asks of this member's server. Whether PostgreSQL takes it is for `planSettings` to say. */
+/** The parameters that the configuration asks for on this member's server. `planSettings` checks later whether PostgreSQL accepts them. */
 export function wantedParameters(member: Member): WantedParameters {
   const { postgresql } = member.config
   const given = [...parametersFrom(postgresql.parameters)]
@@ -57,7 +57,7 @@ function walRetention(given: Parameters, { version }: Member): Changes {
     : { wal_keep_size: null, wal_keep_segments: segments ?? `${Math.round((parseInteger(size, 'MB') ?? 128) / 16)}` }
 }
 
-/** PostgreSQL would look for a relative path in its working directory. */
+/** Resolves relative paths of the access files against `config_dir`, because PostgreSQL would look for them in its working directory. */
 function accessPaths(given: Parameters, { config }: Member): Changes {
   const changes: Changes = {}
   for (const name of ['hba_file', 'ident_file', 'hosts_file']) {

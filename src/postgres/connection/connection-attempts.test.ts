@@ -19,15 +19,15 @@ test('13 sslmode=prefer connects with TLS first and then without, allow the othe
   assert.deepEqual(await ways({ ...address, sslmode: 'disable' }), ['db:6000 plain'])
 })
 
-test('13 a server that is known to speak no TLS is asked without it first', async () => {
+test('13 by default a server that is known to have no TLS is tried without TLS first, and then with it', async () => {
   assert.deepEqual(await ways({ host: 'db', port: '1' }, ['db:1']), ['db:1 plain', 'db:1 tls'])
 })
 
-test('13 TLS does not apply to socket directories, whatever the mode demands', async () => {
+test('13 a connection through a socket directory uses no TLS, even with sslmode=require', async () => {
   assert.deepEqual(await ways({ host: '/run/postgresql', sslmode: 'require' }), ['/run/postgresql:5432 plain'])
 })
 
-test('2.7 several hosts share a port or have one each', async () => {
+test('2.7 with several hosts, a single port applies to all of them, and a list of ports gives each host its own', async () => {
   const keywords = { host: 'a,b', sslmode: 'disable' }
   assert.deepEqual(await ways({ ...keywords, port: '1' }), ['a:1 plain', 'b:1 plain'])
   assert.deepEqual(await ways({ ...keywords, port: '1,2' }), ['a:1 plain', 'b:2 plain'])

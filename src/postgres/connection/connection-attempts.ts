@@ -21,8 +21,8 @@ export type ConnectionAttempts =
 
 /**
  * Orders the ways to connect as libpq does for `host`, `port` (both may be lists) and `sslmode`
- * (spec postgres.md 2.7, 13). Certificates are read here, at each connection: a replaced file counts at once.
- * @param refusesTls servers (`host:port`) that said before that they speak no TLS: `prefer` asks them without it first
+ * (spec postgres.md 2.7, 13). Certificates are read here, at each connection, so a replaced file takes effect at once.
+ * @param refusesTls servers (`host:port`) that have refused TLS before; with `sslmode=prefer` they are tried without TLS first
  */
 export async function connectionAttempts(
   keywords: ConnectionKeywords,
@@ -36,7 +36,7 @@ export async function connectionAttempts(
   try {
     if (mode !== 'disable') tls = await tlsOptions(mode, keywords)
   } catch (error) {
-    // Optional encryption does not need the certificate files; demanded encryption does.
+    // An unusable certificate file prevents the connection only if TLS is required. Otherwise TLS is tried without the files.
     if (requiresTls(keywords)) return { kind: 'impossible', reason: errorText(error) }
     tls = { ...protocolOptions(keywords), rejectUnauthorized: false }
   }

@@ -50,7 +50,7 @@ after(async () => {
   authority?.remove()
 })
 
-/** @returns `tls`, `plain`, or why there is no session */
+/** Logs in with these keywords. @returns `tls` or `plain` for the encryption of the session, or else the error text */
 async function login(keywords: ConnectionKeywords): Promise<string> {
   const usual = { host: '127.0.0.1', port: String(cluster.port), user: 'scram', password: PASSWORD, dbname: 'postgres' }
   const question = { sql: 'SELECT ssl FROM pg_stat_ssl WHERE pid = pg_backend_pid()', limitMs: 10_000 }
@@ -84,10 +84,10 @@ const CASES: readonly (readonly [ConnectionKeywords, RegExp])[] = [
   [{ requirepeer: 'postgres', host: '/none' }, /requirepeer=postgres: not supported/],
 ]
 for (const [keywords, expected] of CASES)
-  test(`${JSON.stringify(keywords)} ends in ${expected.source}`, async () =>
+  test(`a login with ${JSON.stringify(keywords)} gives a session or an error that matches /${expected.source}/`, async () =>
     assert.match(await login(keywords), expected))
 
-test('environment variables of libpq count where the connection does not set the keyword', async (t) => {
+test('an environment variable of libpq applies unless the connection sets the corresponding keyword', async (t) => {
   process.env['PGCHANNELBINDING'] = 'require'
   t.after(() => delete process.env['PGCHANNELBINDING'])
   assert.match(await login({ user: 'plain' }), /channel_binding=require/)
@@ -140,7 +140,7 @@ test('a revoked certificate is refused by sslcrl and by sslcrldir', async () => 
   }
 })
 
-test('sslnegotiation=direct begins with the handshake, and sslsni=0 sends no name but still verifies it', async (t) => {
+test('sslnegotiation=direct begins with the TLS handshake, and sslsni=0 sends no host name but still checks it against the certificate', async (t) => {
   const seen: unknown[] = []
   const mock = createTlsServer({ ...server, ALPNProtocols: ['postgresql'] }, (socket) =>
     socket.once('data', () => {
@@ -199,7 +199,7 @@ async function hasVersion(major: number): Promise<boolean> {
   return Number(/\d+/.exec(version)?.[0]) >= major
 }
 
-test('a password that was stored with a high scram_iterations opens a session; an absurd count is refused', async () => {
+test('a login succeeds with a password that was stored with 200,000 SCRAM iterations, and is refused with more than 10 million', async () => {
   const salted = pbkdf2Sync(PASSWORD, 'salt', 200_000, 32, 'sha256')
   const hmac = (text: string): Buffer => createHmac('sha256', salted).update(text).digest()
   const keys = `${createHash('sha256').update(hmac('Client Key')).digest('base64')}:${hmac('Server Key').toString('base64')}`
@@ -225,9 +225,19 @@ const READY = Buffer.from('Z\0\0\0\x05I')
 const SCRAM_ONLY = { require_auth: 'scram-sha-256' }
 
 const MOCKS: readonly (readonly [string, ConnectionKeywords, readonly Buffer[], RegExp])[] = [
-  ['asks for cleartext', { channel_binding: 'require' }, [request(3), request(0), READY], /cleartext/],
-  ['breaks SCRAM off', SCRAM_ONLY, [request(10, 'SCRAM-SHA-256\0\0'), request(0), READY], /did not complete/],
-  ['skips authentication', SCRAM_ONLY, [READY], /did not complete/],
+  [
+    'asks for a cleartext password despite channel_binding=require',
+    { channel_binding: 'require' },
+    [request(3), request(0), READY],
+    /cleartext/,
+  ],
+  [
+    'breaks off the required SCRAM exchange',
+    SCRAM_ONLY,
+    [request(10, 'SCRAM-SHA-256\0\0'), request(0), READY],
+    /did not complete/,
+  ],
+  ['skips the required authentication', SCRAM_ONLY, [READY], /did not complete/],
   ['asks for GSSAPI', {}, [request(7)], /cannot be read/],
 ]
 for (const [title, keywords, messages, expected] of MOCKS) {

@@ -69,14 +69,14 @@ async function revocationLists(keywords: ConnectionKeywords): Promise<string[]> 
   ]
 }
 
-/** Node.js reads only the first CRL of a text. */
+/** Splits a PEM text into its certificate revocation lists, because Node.js reads only the first list of a text. */
 function splitLists(text: string, ifNone: string): string[] {
   const lists = text.match(/-----BEGIN X509 CRL-----[^-]+-----END X509 CRL-----/g)
   if (!lists) throw new Error(ifNone)
   return lists
 }
 
-/** Only the files that libpq would find: those named by `openssl rehash`. */
+/** Reads the revocation lists in `sslcrldir`. Like libpq, it reads only files with the names that `openssl rehash` gives them. */
 async function readHashed(directory: string): Promise<string> {
   try {
     const names = (await readdir(directory)).filter((name) => /^[0-9a-f]{8}\.r\d+$/.test(name))

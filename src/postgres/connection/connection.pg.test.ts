@@ -138,7 +138,7 @@ test('3.1 an error of the server is returned as an outcome, and the connection s
   assert.equal(only(await one.query('SELECT pg_backend_pid()', [], within(3000))), before)
 })
 
-test('a statement that misses its deadline ends in time, and so do those that wait behind it; the next one works', {
+test('a statement fails at its deadline, even while it is still queued behind a slow one, and the next statement succeeds', {
   timeout: 60_000,
 }, async () => {
   const clock = new ManualClock()
@@ -153,7 +153,7 @@ test('a statement that misses its deadline ends in time, and so do those that wa
   assert.equal(only(await ask('SELECT 3', 3000)), 3)
 })
 
-test('an aborted signal ends a statement as its deadline does', async () => {
+test('a running statement ends as cancelled when its AbortSignal fires', async () => {
   const one = connection()
   assert.equal(only(await one.query('SELECT 1', [], within(30_000))), 1)
   const stop = new AbortController()
@@ -162,7 +162,7 @@ test('an aborted signal ends a statement as its deadline does', async () => {
   assert.match(why(outcome), /cancelled/)
 })
 
-test('a server that takes the connection and says nothing costs no more than the deadline', {
+test('connecting to a server that accepts the TCP connection but never answers fails at the deadline, with sslmode disable, prefer and require', {
   timeout: 60_000,
 }, async () => {
   const [port = 0] = await freePorts(1)
@@ -202,7 +202,7 @@ test('2.7 of several hosts the first that matches target_session_attrs is taken'
   assert.match(why(await standby.open(within(3000))), /not read-only/)
 })
 
-test('13 before TLS is set up sslmode=prefer works without it and sslmode=require is refused', async () => {
+test('13 on a server without TLS, sslmode=prefer connects unencrypted and sslmode=require fails', async () => {
   assert.equal(only(await connection().query(isEncrypted, [], within(3000))), false)
   assert.match(why(await connection({ sslmode: 'require' }).open(within(3000))), /does not support SSL/)
 })
@@ -214,7 +214,7 @@ test('if a server without TLS refuses a login, the error quotes that refusal and
     assert.match(why(await connection({ user: 'only_tls' }, fresh).open(within(30_000))), /pg_hba.conf rejects/)
 })
 
-test('13 with TLS: prefer encrypts, verify-ca checks the chain and not the name, verify-full both', async () => {
+test('13 on a server with TLS, sslmode=prefer encrypts, verify-ca checks the certificate chain but not the host name, and verify-full checks both', async () => {
   keys = await makeKeys(cluster.root)
   for (const name of ['server.key', 'server.crt'])
     await copyFile(join(keys, name), join(cluster.dataDir, name)).then(() => chmod(join(cluster.dataDir, name), 0o600))
@@ -222,7 +222,8 @@ test('13 with TLS: prefer encrypts, verify-ca checks the chain and not the name,
   await cluster.sql('SELECT pg_reload_conf()')
   const trusted = { sslrootcert: join(keys, 'ca.crt') }
   const stranger = { sslrootcert: join(keys, 'other.crt') }
-  // `prefer` may still be unencrypted until the reload is done, and afterwards with a connector that remembers the lack of TLS.
+  // Waits until the reload has turned TLS on. `prefer` is then tested with a new connector, because the old one remembers that the server had no
+  // TLS.
   for (let i = 0; i < 100; i++) {
     if (why(await connection({ sslmode: 'require' }).open(within(3000))).startsWith('not unreachable')) break
     await new Promise((resolve) => setTimeout(resolve, 20))

@@ -311,7 +311,7 @@ function describe(error: unknown): Unreachable {
   return { kind: 'unreachable', reason, ...(code === undefined ? {} : { sqlState: code }), ...origin, ...noListener }
 }
 
-/** The server answered that this user may not come in, whatever the reason: `invalid_authorization`, `invalid_catalog_name`. */
+/** Whether the server has refused the login with an SQLSTATE of the class `invalid_authorization` or `invalid_catalog_name` (no such database). */
 export function isLoginRefused(outcome: SqlOutcome): boolean {
   return outcome.kind === 'unreachable' && /^(28|3D)/.test(outcome.sqlState ?? '')
 }
@@ -371,7 +371,7 @@ async function connectOnce(
   }
 }
 
-/** Statements that set what the login left out because the server is newer than expected. Any user may run them. */
+/** The SET statements for session settings that the login did not send, because the server is newer than expected. Any user may run them. */
 function newerSettings(expected: number, major: number): string {
   const sent = sessionSettings({ major: expected, isSuperuser: false })
   return Object.entries(sessionSettings({ major, isSuperuser: false }))
@@ -379,7 +379,7 @@ function newerSettings(expected: number, major: number): string {
     .join('; ')
 }
 
-/** `target_session_attrs` of libpq. @returns why this session is not the wanted one, or `null` */
+/** Checks a session against libpq's `target_session_attrs`. @returns why it does not match; `null`: it matches */
 async function sessionRefusal(
   session: Session,
   wanted: string | undefined,

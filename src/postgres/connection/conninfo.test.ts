@@ -3,7 +3,7 @@ import { test } from 'node:test'
 import fc from 'fast-check'
 import { parseConninfo, printConninfo } from './conninfo.ts'
 
-test('2.9 keywords come in their order, absent ones are left out, quotes, backslashes and blanks are escaped', () => {
+test('2.9 a connection string has its keywords in a fixed order, and escapes quotes, backslashes and blanks', () => {
   const keywords = {
     sslmode: 'prefer',
     port: '5433',
@@ -57,11 +57,11 @@ const READ: readonly (readonly [string, Record<string, string> | null])[] = [
 ]
 
 for (const [text, expected] of READ)
-  test(`reads '${text}'`, () => {
+  test(`the connection string '${text}' is parsed into the keywords that libpq would find, or refused if it is malformed`, () => {
     assert.deepEqual(parseConninfo(text), expected)
   })
 
-test('2.9 what is printed is read back', () => {
+test('2.9 any printed connection string is parsed back into the same keywords', () => {
   const value = fc.string({ minLength: 1 }).filter((text) => !text.includes('\0'))
   fc.assert(
     fc.property(fc.record({ host: value, user: value, dbname: value }), (keywords) => {

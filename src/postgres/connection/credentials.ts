@@ -24,7 +24,7 @@ export function isSuperuser(config: Config, user: string | undefined): boolean {
   return (user ?? '') === (config.postgresql.superuser.username ?? '')
 }
 
-/** The environment that gives a tool, which logs in with these keywords, the same session as the agent's own. */
+/** The environment that gives a tool, which logs in with these keywords, the same session settings as the agent's own sessions have. */
 export function toolSession(
   config: Config,
   { user }: ConnectionKeywords,

@@ -22,7 +22,7 @@ function config(useUnixSocket: boolean): Config {
   return { postgresql: { useUnixSocket, useUnixSocketRepl: false } } as Config
 }
 
-test('2.7 a unix socket is used where it is asked for: the first absolute directory that is configured', () => {
+test('2.7 with use_unix_socket, the superuser connects through the first absolute directory of unix_socket_directories', () => {
   const listening = { listenAddresses: '*', port: '5433', unixSocketDirectories: '.., /run/a, /run/b' }
   const address = localAddress(config(true), listening, '/ignored')
   assert.deepEqual(address.superuser, { host: '/run/a', port: '5433' })
@@ -34,7 +34,7 @@ test('2.7 with only relative socket directories TCP is used', () => {
   assert.deepEqual(localAddress(config(true), listening, '/x').superuser, { host: 'localhost', port: '1' })
 })
 
-test('2.7 without configured directories the one that the running server wrote into postmaster.pid is used', () => {
+test('2.7 if unix_socket_directories is not configured, the socket directory from postmaster.pid of the running server is used', () => {
   const listening = { listenAddresses: '*', port: '1', unixSocketDirectories: null }
   assert.equal(localAddress(config(true), listening, '/tmp/s').superuser.host, '/tmp/s')
   assert.equal(localAddress(config(false), listening, '/tmp/s').superuser.host, 'localhost')

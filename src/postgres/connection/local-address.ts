@@ -4,7 +4,7 @@ import type { Config } from '../../config/types.ts'
 import { derivedParameters } from '../configuration/derived-parameters.ts'
 import { type Parameters, parametersFrom, valueOf, withParameters } from '../configuration/parameters.ts'
 
-/** Where a server listens: effective values. */
+/** The values of `listen_addresses`, `port` and `unix_socket_directories` that a server runs with. */
 export interface Listening {
   readonly listenAddresses: string
   readonly port: string
@@ -54,7 +54,7 @@ export function localAddress(
   return { superuser: useUnixSocket ? unix : tcp, replication: useUnixSocketRepl ? unix : tcp, tcp }
 }
 
-/** `null`: directories are configured, but none is absolute; then only TCP is left. */
+/** The socket directory to connect through; `null`: none of the configured directories is absolute, so TCP has to be used. */
 function socketDirectory(configured: string | null, running: string | null): string | null {
   if (configured === null) return running || DEFAULT_SOCKET_DIRECTORY
   return (

@@ -21,7 +21,9 @@ before(async () => {
 })
 after(() => herd.removeAll())
 
-/** @param expected `FAULT: ERROR` of the probe, or `passed` */
+/**
+ * Repeats the login probe until its result matches `expected`. The result is `passed`, or the kind of fault and the error, as in `files: FATAL: …`.
+ */
 function logsIn(expected: RegExp): Promise<void> {
   const holds = async (): Promise<boolean> => {
     member.probes.testLogin()
@@ -36,7 +38,7 @@ async function run(sql: string): Promise<void> {
   assert.equal((await member.sql.query(sql, [], never)).kind, 'rows')
 }
 
-test("the agent's own logins and transactions do not look like clients, and those of a client do", async () => {
+test("the agent's own logins and transactions do not count as client activity, and those of a client do", async () => {
   const signs = async (): Promise<readonly unknown[]> => {
     member.sql.forgetObservation()
     const seen = await member.sql.observe(never)
@@ -57,7 +59,7 @@ test("the agent's own logins and transactions do not look like clients, and thos
   if (member.sql.serverVersion >= 150000) assert.notEqual(mark, before[0])
 })
 
-test("a changed password and a missing library are reported, and are not the server's fault", async () => {
+test("a login that fails for a changed password or a missing library is reported as cannot_log_in, and is not blamed on the server's files or memory", async () => {
   const { password } = member.config().postgresql.superuser
   for (const [fault, cure, error] of [
     ["PASSWORD 'another'", `PASSWORD '${password}'`, /^other: FATAL: password authentication failed/],
@@ -72,7 +74,7 @@ test("a changed password and a missing library are reported, and are not the ser
   }
 })
 
-test("missing files are the server's fault", async () => {
+test("a login that fails because files of the data directory are missing is blamed on the server's files", async () => {
   for (const path of ['base', 'global/pg_filenode.map'].map((name) => join(member.dataDir, name))) {
     await rename(path, `${path}.away`)
     await logsIn(/^files: FATAL: /)
@@ -81,7 +83,7 @@ test("missing files are the server's fault", async () => {
   }
 })
 
-test('from PostgreSQL 15 on, no login succeeds without the shared memory segments', async () => {
+test("from PostgreSQL 15 on, a login fails once the dynamic shared memory segments are removed, and that is blamed on the server's shared memory", async () => {
   const needsSegment = Number(await member.ask('SHOW server_version_num')) >= 150000
   const segments = join(member.dataDir, 'pg_dynshmem')
   for (const name of await readdir(segments)) await rm(join(segments, name))

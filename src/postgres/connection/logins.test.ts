@@ -4,7 +4,7 @@ import { MemberProblems } from '../../cluster/reports/member-problem.ts'
 import type { Instant } from '../../cluster/time.ts'
 import { Logins, loginFault } from './logins.ts'
 
-test("only lost shared memory and damaged files are the server's own fault", () => {
+test('a failed login is blamed on the server itself only if its shared memory is lost or its data files are missing or damaged', () => {
   for (const [sqlState, more, fault] of [
     ['58P01', { sourceFile: 'dsm_impl.c' }, 'shared memory'],
     ['58P01', { sourceFile: 'md.c' }, 'files'],
@@ -25,7 +25,7 @@ test("only lost shared memory and damaged files are the server's own fault", () 
   assert.equal(loginFault({ kind: 'unreachable', reason: 'no connection in time' }), null)
 })
 
-test('an error without a SQLSTATE, as of TLS, is reported once it has persisted for a while, and until a login succeeds', () => {
+test('a login error without a SQLSTATE, such as a TLS error, is reported once it has lasted for 2 s, and until a login succeeds', () => {
   let now = 0
   const problems = new MemberProblems()
   const config = () => ({ postgresql: { superuser: { username: 'admin' } } })

@@ -44,7 +44,7 @@ export class Logins {
     this.#server = server
   }
 
-  /** A failure counts only if it concerns the server that runs now. */
+  /** The last login failure, unless the server is not running, or has been started again since. */
   get failure(): LoginFailure | null {
     const { state, stateSince } = this.#server
     return this.#failure && state === 'running' && this.#failure.since >= stateSince ? this.#failure : null
@@ -75,7 +75,7 @@ export class Logins {
 function errorLine(failure: SqlFailure): string {
   if (failure.sqlState === undefined) return inOneLine(failureText(failure), ERROR_MAX)
   const { detail, sourceFile } = failure.kind === 'unreachable' ? failure : {}
-  // The client refuses some logins itself, with a SQLSTATE of its own.
+  // A refusal without a source file comes from the agent's own client, which gives it an SQLSTATE too, so it is no FATAL of the server.
   const severity = sourceFile === undefined ? '' : 'FATAL: '
   return inOneLine(`${severity}${failureText(failure)}${detail ? ` (${detail})` : ''}`, ERROR_MAX)
 }

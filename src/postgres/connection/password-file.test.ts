@@ -9,26 +9,26 @@ import type { Config } from '../../config/types.ts'
 import { PasswordFile, passwordFileProblem, passwordLines } from './password-file.ts'
 import { passwordFromFile } from './password-lookup.ts'
 
-test('2.11 one line per host; a host list with one port shares it, one with as many ports has its own', () => {
+test("2.11 the password file has one line for each host, with the common port or with that host's entry in the list of ports", () => {
   const who = { user: 'rep', password: 'pw' }
   assert.deepEqual(passwordLines({ ...who, host: 'a,b', port: '1' }), ['a:1:*:rep:pw', 'b:1:*:rep:pw'])
   assert.deepEqual(passwordLines({ ...who, host: 'a,b', port: '1,2' }), ['a:1:*:rep:pw', 'b:2:*:rep:pw'])
 })
 
-test('2.11 empty fields are stars, colons and backslashes are escaped', () => {
+test('2.11 a missing host, port or user is written as *, and colons and backslashes are escaped', () => {
   assert.deepEqual(passwordLines({ password: 'a:b\\c' }), ['*:*:*:*:a\\:b\\\\c'])
   assert.deepEqual(passwordLines({ host: 'fe80::1', port: '5432', user: 'u:v', password: '' }), [
     'fe80\\:\\:1:5432:*:u\\:v:',
   ])
 })
 
-test('2.11 a socket directory adds a line for localhost, once', () => {
+test('2.11 a host that is a socket directory also gets a line for localhost, unless localhost is among the hosts already', () => {
   const who = { user: 'u', password: 'p', port: '1' }
   assert.deepEqual(passwordLines({ ...who, host: '/run' }), ['/run:1:*:u:p', 'localhost:1:*:u:p'])
   assert.equal(passwordLines({ ...who, host: '/run,localhost' }).length, 2)
 })
 
-test('2.11 without a password there is no line, no file', async () => {
+test('2.11 without a password no password file is written, and tools get no environment variable for one', async () => {
   assert.deepEqual(passwordLines({ host: 'a', user: 'u' }), [])
   const path = '/nowhere/pgpass'
   const file = new PasswordFile(() => ({ postgresql: { pgpass: path } }) as Config, recordedLog())
@@ -64,7 +64,7 @@ test('2.1 an agent does not start where its password file would replace a device
   await rm(directory, { recursive: true })
 })
 
-test("if another user's file has the name of the password file, the passwords go elsewhere and the log says so", {
+test("if another user's file is at the path of the password file, the passwords go into a private substitute file, and that is logged", {
   skip: needsRoot,
 }, async () => {
   const shared = await mkdtemp(join(tmpdir(), 'pga-'))

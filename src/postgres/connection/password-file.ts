@@ -40,7 +40,7 @@ export class PasswordFile {
     return readOwn(this.path, BYTES_MAX, { othersMay: 'do nothing' }).catch(() => null)
   }
 
-  /** Writes the configured file, whole. Does nothing without a password. */
+  /** Replaces the password file with the lines for this connection. Does nothing if the connection has no password. */
   async write(keywords: ConnectionKeywords): Promise<void> {
     const lines = passwordLines(keywords)
     if (lines.length === 0) return
@@ -49,7 +49,8 @@ export class PasswordFile {
       await putFile(configured, text(lines), 0o600)
       this.#standIn = null
     } catch (error) {
-      // A file that is a mount point cannot be replaced either. Passwords are never written into an existing file, so it too gets a substitute.
+      // A substitute is used for another user's file, and also for a file that is a mount point (EBUSY): that cannot be replaced, and passwords are
+      // never written into an existing file.
       if (!(error instanceof ForeignFileError || errorCode(error) === 'EBUSY')) throw error
       const name = `pgpass-${createHash('sha256').update(configured).digest('hex').slice(0, 16)}`
       const { path } = await ownPlace(tmpdir(), name)

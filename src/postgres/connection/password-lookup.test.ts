@@ -14,10 +14,10 @@ test('2.11 colons and backslashes in fields are escaped with a backslash', () =>
   assert.equal(passwordFromFile('fe80\\:\\:1:*:*:rep:a\\:b\\\\c', { ...KEY, host: 'fe80::1' }), 'a:b\\c')
 })
 
-test('2.11 a socket directory matches localhost', () => {
+test('2.11 a line for localhost matches a connection through a socket directory', () => {
   assert.equal(passwordFromFile('localhost:*:*:rep:pw', { ...KEY, host: '/run/postgresql' }), 'pw')
 })
 
-test('2.11 short lines, and files without a matching line, give none', () => {
+test('2.11 no password is found in a file whose lines all have too few fields', () => {
   assert.equal(passwordFromFile('db1:5432:*:rep\n\nx', KEY), null)
 })

@@ -35,7 +35,7 @@ export function passwordFromFile(text: string, key: PasswordKey): string | null 
   return null
 }
 
-/** Looks in `passfile`, else where libpq would. A file that others may read is not trusted, as libpq does not. */
+/** Looks in `passfile`, or else where libpq would. Like libpq, it ignores a file that other users may read. */
 export async function lookUpPassword(passfile: string | undefined, key: PasswordKey): Promise<string | null> {
   const path = passfile || process.env['PGPASSFILE'] || join(homedir(), '.pgpass')
   try {

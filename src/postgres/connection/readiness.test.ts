@@ -12,11 +12,11 @@ function errorMessage(sqlState: string): Buffer {
   return Buffer.concat([head, fields])
 }
 
-test('a server that asks for a password, or lets the agent in, accepts connections', () => {
+test('a server whose first message is an authentication message counts as accepting connections', () => {
   assert.equal(readFirstMessage(Buffer.from([0x52, 0, 0, 0, 8, 0, 0, 0, 0])), 'accepting')
 })
 
-test('"cannot connect now" is a rejection, every other refusal shows a server that works', () => {
+test('a server counts as rejecting connections if it answers "cannot connect now", and as accepting them after any other error', () => {
   assert.equal(readFirstMessage(errorMessage('57P03')), 'rejecting')
   assert.equal(readFirstMessage(errorMessage('53300')), 'accepting')
   assert.equal(readFirstMessage(errorMessage('28000')), 'accepting')

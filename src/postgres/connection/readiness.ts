@@ -5,10 +5,13 @@ import { type InstanceState, isStarting } from '../../cluster/instance.ts'
 import type { Budget, Clock } from '../../ports/clock.ts'
 import type { PostmasterFile } from '../processes/postmaster-file.ts'
 
-/** What pg_isready would answer with 0, 1 and 2. */
+/** These correspond to the exit codes 0, 1 and 2 of pg_isready. */
 export type Readiness = 'accepting' | 'rejecting' | 'no-response'
 
-/** These are statuses in `postmaster.pid`. During a restart after the crash of a backend the status stays `ready`. */
+/**
+ * The statuses in `postmaster.pid` of a server that accepts no connections yet. During a restart after the crash of a backend the status stays
+ * `ready`.
+ */
 const NOT_YET: readonly string[] = ['starting', 'standby']
 
 /** Whether postmaster.pid shows that the server accepts no connections yet. */

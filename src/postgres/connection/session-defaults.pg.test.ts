@@ -20,7 +20,10 @@ const never = new AbortController().signal
 let primary: TestCluster
 let standby: TestCluster
 
-/** No standby ever confirms a commit here, and each login writes a row where PostgreSQL has login triggers. */
+/**
+ * Sets up servers with session defaults that could break the agent's sessions. No standby ever confirms a commit, and from PostgreSQL 17 on a login
+ * trigger writes a row at each login.
+ */
 before(async () => {
   await leaveRoot()
   primary = await newCluster()
@@ -83,7 +86,7 @@ async function rows(agent: TestServer, sql: string, keywords: ConnectionKeywords
   return outcome.rows
 }
 
-test('a standby is observed although transactions are serializable by default', async (t) => {
+test("the agent's monitoring query works on a standby although default_transaction_isolation is serializable", async (t) => {
   assert.equal((await observed(agentOf(t, standby)))?.inRecovery, true)
 })
 
@@ -147,7 +150,7 @@ test("the agent's sessions work on a server with ordinary defaults", async (t) =
     LOOP EXECUTE format('ALTER ROLE app SET %s = 60000', one); END LOOP; END$$`)
 
   await t.test(
-    'a wrong expectation of version or privileges does not lock the agent out, and leaves no timeout',
+    'the agent logs in, with all session timeouts off, even if it wrongly assumes a server version or superuser privileges',
     async (inner) => {
       const sql = `SELECT DISTINCT setting FROM pg_settings WHERE name ~ '^(idle_.*session|transaction|statement)_timeout$'`
       for (const version of [0, 170000]) {
@@ -177,19 +180,22 @@ test("the agent's sessions work on a server with ordinary defaults", async (t) =
     },
   )
 
-  await t.test("PostgreSQL's error is reported while it refuses the monitoring query", async (inner) => {
-    const agent = agentOf(inner, cluster)
-    await observed(agent)
-    await cluster.sql('ALTER FUNCTION pg_conf_load_time RENAME TO away')
-    // A session that has already prepared the query would not notice that the function was renamed.
-    agent.sql.close()
-    agent.sql.forgetObservation()
-    await agent.sql.observe(never)
-    const text =
-      'the agent cannot query its own PostgreSQL: ERROR: function pg_catalog.pg_conf_load_time() does not exist'
-    assert.deepEqual(agent.problems.list, [{ code: 'cannot_query', text }])
-    await cluster.sql('ALTER FUNCTION away RENAME TO pg_conf_load_time')
-    await observed(agent)
-    assert.deepEqual(agent.problems.list, [])
-  })
+  await t.test(
+    'if the monitoring query fails, the error of PostgreSQL is reported as cannot_query until the query works again',
+    async (inner) => {
+      const agent = agentOf(inner, cluster)
+      await observed(agent)
+      await cluster.sql('ALTER FUNCTION pg_conf_load_time RENAME TO away')
+      // A session that has already prepared the query would not notice that the function was renamed.
+      agent.sql.close()
+      agent.sql.forgetObservation()
+      await agent.sql.observe(never)
+      const text =
+        'the agent cannot query its own PostgreSQL: ERROR: function pg_catalog.pg_conf_load_time() does not exist'
+      assert.deepEqual(agent.problems.list, [{ code: 'cannot_query', text }])
+      await cluster.sql('ALTER FUNCTION away RENAME TO pg_conf_load_time')
+      await observed(agent)
+      assert.deepEqual(agent.problems.list, [])
+    },
+  )
 })

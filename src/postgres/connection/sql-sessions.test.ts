@@ -21,7 +21,7 @@ test('a failed statement is logged, unless it was given up because the agent sto
   assert.deepEqual(log.lines, ['error: Could not write WAL for the standbys to report: no answer'])
 })
 
-test('no statement logs in to a server that shuts down, also one that was already waiting for its turn', async (t) => {
+test('the agent opens no connection to a server that is shutting down, not even for a statement that was queued before the shutdown began', async (t) => {
   let logins = 0
   const listener = createServer((socket) => {
     logins += 1

@@ -41,8 +41,8 @@ import { TimelineSession } from './timeline-session.ts'
 
 const MONITOR_OPTIONS = '-c statement_timeout=2000 -c pg_stat_statements.track=none'
 /**
- * The settings that monitoring sessions do not override. They change no table and parse no date, and must see the values that the server has
- * loaded.
+ * The settings that monitoring sessions do not override. Those sessions change no table and parse no date, and they must see the values that the
+ * server has loaded.
  */
 const MONITOR_INHERITS = 'default_transaction_read_only,DateStyle'
 /** The pause before the agent reopens a lost heartbeat connection. It doubles with each attempt, up to the limit. */
@@ -153,12 +153,12 @@ export class SqlSessions implements ServerSql {
     return this.heartbeat.serverVersion || dataDirectoryVersion(this.#context.config().postgresql.dataDir)
   }
 
-  /** Where the server was last started to listen (spec postgres.md 2.7); a reload does not change it. */
+  /** The address at which the server has listened since its last start (spec postgres.md 2.7); a reload does not change it. */
   get address(): LocalAddress {
     const file = this.#server.file()
     const config = this.#context.configFor(this.#server.role)
     const wanted = this.#listening ?? configuredListening(config)
-    // An adopted server listens where it was started to, whatever the configuration says by now.
+    // An adopted server listens on the port in its postmaster.pid, even if the configuration has changed since its start.
     const port = this.#listening === null && file?.port ? file.port : wanted.port
     return localAddress(config, { ...wanted, port }, file?.socketDirectory || null)
   }
@@ -186,7 +186,7 @@ export class SqlSessions implements ServerSql {
     this.#listening = listening
   }
 
-  /** The server accepts connections from now on. */
+  /** Call this when the server begins to accept connections. It opens the heartbeat connection. */
   opened(): void {
     this.forgetObservation()
     this.#keepHeartbeat()
@@ -430,8 +430,8 @@ export class SqlSessions implements ServerSql {
   }
 
   /**
-   * Runs statements that write in a transaction and leave it open. They get their own connection, whose end rolls them back. Stall
-   * detection does not take that transaction for a client's.
+   * Runs `sql`, which begins a writing transaction and does not commit it, on a connection of its own. Closing that connection rolls the
+   * transaction back. Stall detection does not take the transaction for a client's.
    */
   async rolledBack(
     sql: string,

@@ -44,7 +44,7 @@ test('timeline queries in quick succession share one login, and each gets a fres
   assert.equal(server.open, 0)
 })
 
-test('a kept connection that broke is replaced, and the new one is closed if the caller does not allow keeping it', async () => {
+test('if the connection kept from the last timeline query is broken, a new one is opened, and closed again if the caller forbids keeping it', async () => {
   const { server, identify } = standby()
   await identify()
   server.isKeptOneBroken = true

@@ -1,7 +1,8 @@
 /*
- * A pause means hands off. Invariant: the agent changes no configuration file of a recovery that it did not start, unless it takes
- * that server over to follow a leader or to be promoted. PostgreSQL takes a restore_command that has disappeared for the end of the
- * archive, and opens for writes without the remaining commits.
+ * Decides which configuration files the agent may write during a pause or a recovery by the DBA.
+ * Invariant: the agent changes no configuration file of a recovery that it did not start, unless it takes that server over to follow a leader or to
+ * be promoted. If a rewrite removed restore_command, PostgreSQL would assume the end of the archive, and open for writes without the remaining
+ * commits.
  */
 
 export interface RecoveryFacts {
@@ -29,10 +30,11 @@ export function isManualRecovery(facts: RecoveryFacts): boolean {
 }
 
 /**
+ * Why the agent writes the configuration files:
  * - `takeover`: the server is to follow an upstream or to be promoted.
  * - `start`: the agent starts the server as it is.
  * - `change`: the wanted configuration has changed, or a reload was requested.
- * - `repair`: only the files or the server have changed.
+ * - `repair`: the wanted configuration is the same, but the files or the server's settings differ from it.
  */
 export type WriteReason = 'takeover' | 'start' | 'change' | 'repair'
 

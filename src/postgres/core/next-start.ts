@@ -31,13 +31,14 @@ export interface NextStartFacts {
 }
 
 export interface AwaitedChange extends RunningParameter {
-  /** `null`: the files decide. */
+  /** The value on the command line of the next start; `null`: that start takes the value from the files. */
   readonly next: string | null
 }
 
 export function changesAtNextStart({ running, commandLine, version }: NextStartFacts): readonly AwaitedChange[] {
   return running.flatMap((row): readonly AwaitedChange[] => {
-    // Each start decides on hot_standby, and the cycle restarts a standby for its recovery settings.
+    // Neither counts as a pending restart: each start chooses hot_standby anew, and the HA cycle itself restarts a standby for its recovery
+    // settings.
     if (row.name === 'hot_standby' || isRecoverySetting(row.name)) return []
     const passed = commandLine.get(row.name)
     if (passed === undefined) return row.isFlagged ? [{ ...row, next: null }] : []

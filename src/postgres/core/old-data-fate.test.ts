@@ -14,7 +14,7 @@ test('data that may be the only copy of some commits are never overwritten, not 
   assert.equal(fates({ source: '2', isInputOfMethod: true }), 'kept,refused')
 })
 
-test('replaceable data stay beside the new copy if there is room', () => {
+test('old data that are not the only copy of any commit are set aside if there is room beside the new copy, and are overwritten otherwise', () => {
   assert.equal(fates({}), 'replaced,overwritten')
   assert.equal(fates({ source: null }), 'replaced,overwritten')
   assert.equal(fates({ own: null }), 'kept,overwritten')

@@ -7,7 +7,7 @@ import type { OldDataFate } from '../../ports/postgres-data.ts'
 
 export interface OldData {
   readonly isUnfinishedCopy: boolean
-  /** System identifiers; `null`: unknown. */
+  /** The system identifiers of the old data (`own`) and of the source of the copy (`source`); `null`: unknown. */
   readonly own: string | null
   readonly source: string | null
   readonly mayHoldRealData: boolean
@@ -17,7 +17,7 @@ export interface OldData {
 
 export type Worth = 'disposable' | 'replaceable' | 'unidentified' | 'precious'
 
-/** Comes before `fateByRoom`, because measuring the room takes long and disposable data need none. */
+/** Classifies the old data. This is separate from `fateByRoom`, because measuring the free space takes long, and is needless for disposable data. */
 export function worthOf(data: OldData): Worth {
   const { own, source } = data
   if (data.isUnfinishedCopy) return 'disposable'

@@ -91,7 +91,7 @@ const CASES: readonly (readonly [string, string, string, string | null, string?]
 ]
 
 for (const [name, value, version, written, warning] of CASES)
-  test(`2.5 ${name} = '${value}' for ${version} is written as ${written}`, () => {
+  test(`2.5 on PostgreSQL ${version}, ${name} = '${value}' gets the value ${written} in postgresql.conf (null means no line)`, () => {
     const [major = 0, minor = 0] = version.split('.').map(Number)
     const trials = new Map(written === null ? [[name, 'unknown name' as const]] : [])
     const facts = { wanted: [{ name, value }], version: major * 10_000 + minor, trials, written: new Map(), live: null }
@@ -99,7 +99,7 @@ for (const [name, value, version, written, warning] of CASES)
     assert.deepEqual([verdict?.value, verdict?.warning], [written, warning ?? null])
   })
 
-test('Appendix A: no two rules for one name hold for the same version', () => {
+test('the parameter table has at most one rule for each combination of parameter name and PostgreSQL version', () => {
   const rules = parameterRules()
   for (const [name, ranges] of rules)
     for (const [i, one] of ranges.entries()) {

@@ -55,13 +55,16 @@ export function knownParameters(): ReadonlySet<string> {
 }
 
 export interface TableVerdict {
-  /** `null`: it is no value of the parameter's type. */
+  /** The value to write; `null`: the given value is not valid for the parameter's type. */
   readonly value: string | null
   /** What is wrong with the given value. */
   readonly complaint: string | null
 }
 
-/** A number out of range becomes the nearest one in it. @returns `null`: the table lacks the name for this version */
+/**
+ * Checks a value against the parameter table. A number out of range becomes the nearest allowed one. @returns `null`: the table lacks the name for
+ * this version
+ */
 export function checkByTable(name: string, value: string, version: number): TableVerdict | null {
   const rules = parameterRules().get(name.toLowerCase())
   const kind = rules?.find(({ from, till }) => version >= from && version < till)?.kind

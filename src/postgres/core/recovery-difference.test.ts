@@ -12,7 +12,10 @@ const RELOAD = 'reload reload reload reload'
 const RESTART = 'restart restart restart restart'
 const FROM_13 = 'restart reload reload reload'
 
-/** What differs from `FOLLOWS`, and the result on PostgreSQL 12, 13, 14 and 16. */
+/**
+ * Each case has the wanted and the present recovery settings, as far as they differ from `FOLLOWS`, and the action that PostgreSQL 12, 13, 14 and
+ * 16 then need. `source` is where the present settings come from.
+ */
 const CASES: readonly (readonly [wanted: Lines, present: Lines, result: string, source?: LiveSetting['source']])[] = [
   [{}, {}, NONE],
   [{ primary_conninfo: 'host=b' }, {}, FROM_13],
@@ -38,7 +41,7 @@ const CASES: readonly (readonly [wanted: Lines, present: Lines, result: string, 
 ]
 
 for (const [wanted, present, result, source = 'agent'] of CASES)
-  test(`${JSON.stringify(wanted)} against ${JSON.stringify(present)} of source '${source}': ${result}`, () => {
+  test(`changing the recovery settings ${JSON.stringify(present)} (set by '${source}') to ${JSON.stringify(wanted)} needs on PostgreSQL 12, 13, 14 and 16: ${result}`, () => {
     const settings = Object.entries({ ...FOLLOWS, ...wanted }).map(([name, value]) => ({ name, value }))
     const found = [120000, 130000, 140000, 160000].map((version) => {
       const rows = recoveryByLines(new Map(Object.entries({ ...FOLLOWS, ...present })), version)

@@ -7,7 +7,7 @@ export const STANDBY_DEFAULTS: Readonly<Record<string, string>> = {
   primary_conninfo: '',
 }
 
-/** The list includes names that only a configuration from before PostgreSQL 12 has. */
+/** The names of all recovery settings, including those that only a configuration from before PostgreSQL 12 has. */
 export const RECOVERY_NAMES: readonly string[] = [
   ...Object.keys(STANDBY_DEFAULTS),
   'primary_slot_name',
@@ -27,7 +27,7 @@ export function isRecoverySetting(name: string): boolean {
   return RECOVERY_NAMES.includes(name.toLowerCase())
 }
 
-/** What `recovery_conf` may not set for a standby. */
+/** Whether the agent alone chooses this setting for a standby, so that a value in `recovery_conf` is ignored. */
 export function isChosenByAgent(name: string): boolean {
   return /recovery_target|^primary_(conninfo|slot_name)$|^standby_mode$/i.test(name)
 }

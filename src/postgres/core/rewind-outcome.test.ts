@@ -15,7 +15,7 @@ const FAILED: FailedRewind = {
   isRewindable: true,
 }
 
-test('a rewind waits for a primary with the same system identifier', () => {
+test('a rewind is postponed unless its source is a primary with the same system identifier', () => {
   assert.equal(judgeSource(source, '71'), source)
   assert.equal(judgeSource(source, '72').kind, 'postponed')
   assert.equal(judgeSource({ kind: 'in-recovery' }, '71').kind, 'postponed')
@@ -27,7 +27,7 @@ test('an interrupted rewind is resumed only if a second pg_rewind can finish it,
   assert.equal(judgeResumption({ timeline: 3, isLost: false }, 4, OFF)?.data, 'move aside')
 })
 
-test('data are given up only when pg_rewind has failed halfway although its source is healthy', () => {
+test('a failed pg_rewind makes the agent abandon the data only if it had already changed them, was not cancelled, and its source is healthy', () => {
   assert.equal(judgeFailure(FAILED, OFF).data, 'move aside')
   for (const name of Object.keys(OFF)) assert.equal(judgeFailure(FAILED, { ...OFF, [name]: true }).data, 'give up')
   const excuses: Partial<FailedRewind>[] = [
@@ -46,7 +46,7 @@ test('half-rewound data count as unfinished if the second pg_rewind writes no ba
   assert.equal(judgeCompletion({ wasHalfDone: false, hasBackupLabel: false }, OFF), null)
 })
 
-test('a failure of pg_rewind while its source is lost is final only if a second pg_rewind could not use the data', () => {
+test('if pg_rewind fails while its source is unreachable, the failure is final only if it was not cancelled and a second pg_rewind could not run on the data', () => {
   const lost: FailedRewind = { ...FAILED, source: { kind: 'unreachable', reason: 'timeout' } }
   const isFinal = (changes: Partial<FailedRewind>) => 'isFinal' in judgeFailure({ ...lost, ...changes }, OFF).outcome
   assert.deepEqual([{}, { isRewindable: false }, { isRewindable: false, isCancelled: true }].map(isFinal), [

@@ -12,7 +12,9 @@ export type RemovalSettings = Pick<Recovery, 'removeOnRewindFailure' | 'removeOn
 
 export interface RewindVerdict {
   readonly outcome: Exclude<RewindOutcome, { kind: 'done' }>
-  /** With `give up` and `move aside`, the data are half rewound for good. After `give up` the HA cycle replaces them. */
+  /**
+   * With `give up` and `move aside`, the data are half rewound and cannot be repaired. After `give up` the HA cycle replaces them with a new copy.
+   */
   readonly data: 'keep' | 'give up' | 'move aside'
 }
 

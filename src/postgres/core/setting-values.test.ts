@@ -20,7 +20,7 @@ const SAME: readonly (readonly [string, string | null, string, string, boolean])
 ]
 
 for (const [type, unit, setting, configured, expected] of SAME)
-  test(`${type} ${setting} of ${unit} and '${configured}' are ${expected ? '' : 'not '}the same`, () => {
+  test(`the ${type} value ${setting} in pg_settings (unit: ${unit}) is ${expected ? '' : 'not '}equivalent to the configured value '${configured}'`, () => {
     assert.equal(isEquivalent(type, unit, setting, configured), expected)
   })
 
@@ -43,6 +43,6 @@ const HUMAN: readonly (readonly [string, string | null, string | null, string])[
 ]
 
 for (const [type, unit, value, expected] of HUMAN)
-  test(`${value} of ${unit} (${type}) is shown as '${expected}'`, () => {
+  test(`the ${type} value ${value} in pg_settings (unit: ${unit}) is shown to the user as '${expected}'`, () => {
     assert.equal(humanForm(type, unit, value), expected)
   })

@@ -36,30 +36,30 @@ export interface SettingsFacts {
   readonly wanted: readonly Setting[]
   /** As `server_version_num`. */
   readonly version: number
-  /** The answers for `settingsToTry`, as far as there are any. */
+  /** What the `postgres` program has answered for the settings of `settingsToTry`. A setting that has no answer yet is missing. */
   readonly trials: ReadonlyMap<string, Trial>
-  /** What the agent's file has. */
+  /** The settings in the agent's postgresql.conf. */
   readonly written: ReadonlyMap<string, Setting>
-  /** `null`: no server runs, or it was not asked. */
+  /** The server's rows of pg_settings; `null`: no server runs, or it was not asked. */
   readonly live: ReadonlyMap<string, LiveSetting> | null
 }
 
 export interface Verdict {
   readonly name: string
-  /** What the agent's file is to have; `null`: no line. */
+  /** The value to write into the agent's postgresql.conf; `null`: no line. */
   readonly value: string | null
   /** Even a setting that is left out may need an action, to remove its earlier value. */
   readonly action: 'nothing' | 'reload' | 'restart'
   /** The server's row of pg_settings, if the server runs with another value. */
   readonly replaces: LiveSetting | null
   readonly leftOut: { readonly reason: LeftOut; readonly value: string } | null
-  /** For the log, where `value` is not the wanted one. */
+  /** A message for the log if `value` differs from the wanted value. */
   readonly warning: string | null
 }
 
 type Choice = Pick<Verdict, 'name' | 'value' | 'leftOut' | 'warning'>
 
-/** One verdict for each wanted setting, in their order, and then for each that is wanted no more. */
+/** One verdict for each wanted setting, in their order, and then one for each setting that the agent has set but no longer wants. */
 export function planSettings(facts: SettingsFacts): readonly Verdict[] {
   const choices = new Map(facts.wanted.map((wish) => [wish.name.toLowerCase(), choose(wish, facts)]))
   const loaded = [...(facts.live ?? [])].filter(([, { source }]) => source === 'agent')
@@ -75,7 +75,10 @@ export function strongestAction(verdicts: readonly Verdict[]): Verdict['action']
   return (['restart', 'reload'] as const).find((one) => verdicts.some(({ action }) => action === one)) ?? 'nothing'
 }
 
-/** The wanted settings that pass the parameter table, as they would be written. The table alone judges recovery settings. */
+/**
+ * The wanted settings that the `postgres` program is to test, with the values that would be written. Values that the parameter table rejects are
+ * left out, and so are recovery settings, which only that table checks.
+ */
 export function settingsToTry(wanted: readonly Setting[], version: number): readonly Setting[] {
   return wanted.flatMap(({ name, value: given }) => {
     const { value } = checkByTable(name, given, version) ?? { value: given }
@@ -136,9 +139,9 @@ function need(
   return { action: needsRestart ? 'restart' : 'reload', replaces: live }
 }
 
-/** With these values PostgreSQL chooses a size itself, and shows that. */
+/** With these values PostgreSQL chooses a size itself, and pg_settings shows that size instead of the configured value. */
 const AUTOMATIC = /^((wal_buffers|io_max_concurrency)=-1|(commit_timestamp|(sub)?transaction)_buffers=0)$/
-/** PostgreSQL shows these in its own spelling. */
+/** pg_settings shows the values of these parameters in PostgreSQL's own spelling, not as they were configured. */
 const RESPELLED = /^(DateStyle|TimeZone|log_timezone|client_encoding)$/
 
 export function runsWith({ name, setting, unit, vartype, source }: LiveSetting, value: string): boolean {

@@ -2,8 +2,8 @@
  * When the agent ends a pg_rewind or pg_basebackup whose source is silent. The source counts as silent while the program neither reads nor
  * writes, and the source server does not respond. Neither suffices alone: a checkpoint can take long, and an overloaded server can go on sending.
  *
- * Invariant: the DCS alone ends no program, because a server outlives its agent's key. A new leader in the DCS only shortens the wait for a
- * silent source.
+ * Invariant: the state of the DCS alone never ends either program, because the source server may still run after its agent's key has expired. A new
+ * leader in the DCS only shortens the wait for a silent source.
  */
 
 /**
@@ -11,7 +11,10 @@
  * source's default wal_sender_timeout would.
  */
 const PATIENCE_TTLS = { pg_rewind: 1, pg_basebackup: 2 } as const
-/** The shorter wait for a source that was replaced as the primary. It is demoted when it returns, which breaks the program's connection anyway. */
+/**
+ * The shorter wait for a source that another member has replaced as the primary. Such a source is demoted when it returns, which would break the
+ * connection of pg_rewind or pg_basebackup anyway.
+ */
 const REPLACED_PATIENCE_MS = 3000
 
 export type SourceToolName = keyof typeof PATIENCE_TTLS
@@ -20,7 +23,7 @@ export interface Silence {
   readonly tool: SourceToolName
   readonly silentMs: number
   readonly ttlMs: number
-  /** See `successorOf`. */
+  /** The member that has replaced the source as the primary, if there is one (`successorOf`). */
   readonly successor: string | null
 }
 

@@ -5,7 +5,7 @@
 import type { Role } from '../../cluster/instance.ts'
 
 export interface FoundServer {
-  /** What the files say, or the running server itself. */
+  /** The role according to the data directory, or to the running server itself. */
   readonly role: Role
   readonly isAlive: boolean
   /** An earlier agent has asked this postmaster to promote. */
@@ -22,8 +22,8 @@ export function adoptedRole({ role, isAlive, wasToldToPromote }: FoundServer): R
 }
 
 /**
- * Chooses the role for a start whose caller gives none. The files decide, even if a promotion was pending, because that ends with its postmaster.
- * Only a standby leader keeps its `believed` role, because its files look like a replica's.
+ * Chooses the role for a start whose caller gives none. The files decide, even if a promotion was pending, because a promotion request ends with
+ * the postmaster that got it. Only a standby leader keeps the role that the agent remembers (`believed`), because its files look like a replica's.
  */
 export function roleAtStart(ofFiles: Role, believed: Role): Role {
   return ofFiles === 'replica' && believed === 'standby_leader' ? believed : ofFiles
@@ -36,7 +36,10 @@ export function startLimitMs(requestedMs: number | null, pgCtlTimeoutMs: number 
   return requestedMs ?? (pgCtlTimeoutMs || PG_CTL_TIMEOUT_MS)
 }
 
-/** Recovery may take any time. So a late start fails only if the caller set a limit, or the postmaster has not even written its status. */
+/**
+ * The state of a server that accepts no connections at the time limit of its start. Recovery may take any time, so the start fails only if the
+ * caller set the limit, or postmaster.pid has no status yet.
+ */
 export function overdueStart(requestedMs: number | null, hasStatus: boolean): 'starting' | 'failed' {
   return hasStatus && requestedMs === null ? 'starting' : 'failed'
 }

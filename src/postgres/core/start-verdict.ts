@@ -8,7 +8,10 @@
  */
 import type { Replacements } from '../../ports/postgres-recovery.ts'
 
-/** `setup`: a bootstrap that has made its database. `unknown`: an earlier release or a removal wrote the marker. */
+/**
+ * The work that has left the marker. `setup`: a bootstrap that has already created its database. `unknown`: an earlier release wrote the marker, or
+ * the removal of a data directory did.
+ */
 export type Writer = 'pg_rewind' | 'pg_basebackup' | 'replica method' | 'bootstrap' | 'setup' | 'unknown'
 
 /** What a directory with a control file shows about its origin. "Since" and "older" refer to the time of the marker. */
@@ -19,13 +22,13 @@ export interface OriginFacts {
    * the marker records.
    */
   readonly hasSignOfWork: boolean
-  /** `other`: `backup_label` is whole, and is not the one that the tool named in the marker would have written. */
+  /** The file `backup_label`. `other`: it is complete, and is not the one that the tool named in the marker would have written. */
   readonly label: 'none' | 'other' | 'unknown'
   readonly isControlFileCreatedSince: boolean
   readonly isControlFileOlder: boolean
-  /** A primary runs on the data, or was shut down cleanly since. */
+  /** A primary runs on the data, or one was shut down cleanly after the marker was written. */
   readonly wasPrimarySince: boolean
-  /** initdb has made the database since, and no server has ever run on it. */
+  /** initdb has created the database after the marker was written, and no server has ever run on it. */
   readonly isUnusedInitdb: boolean
   readonly wasStartedByHandSince: boolean
 }
@@ -45,7 +48,8 @@ export function originOf(facts: OriginFacts): Origin {
       return isRestored || (label === 'none' && facts.isControlFileOlder) ? 'other' : 'unknown'
     case 'pg_rewind':
     case 'replica method':
-      // These writers may reuse old files. New files alone prove nothing, because the marked data may have been copied to another disk.
+      // pg_rewind and replica methods may reuse old files, so the age of the control file does not rule them out. New files alone do not either,
+      // because the marked data may have been copied to another disk.
       return isRestored && facts.isControlFileCreatedSince ? 'other' : 'unknown'
     case 'bootstrap':
     case 'unknown':
@@ -56,10 +60,10 @@ export function originOf(facts: OriginFacts): Origin {
 
 export interface MarkedFacts {
   readonly writer: Writer
-  /** Tablespaces and linked WAL count too. `fragments`: there are files, but no control file. */
+  /** What the data directory contains, including its tablespaces and a linked WAL directory. `fragments`: there are files, but no control file. */
   readonly content: 'nothing' | 'fragments' | 'database'
   readonly origin: Origin
-  /** `null`: the work was no rewind. */
+  /** The result of `judgeInterruption`; `null`: the unfinished work was no rewind. */
   readonly rewind: 'untouched' | 'resumable' | 'lost' | null
   readonly replacements: Replacements
   /** A start of the server was requested. Otherwise the HA cycle has still to decide between a second rewind and a new copy. */
@@ -93,7 +97,10 @@ function afterRewind({ replacements, rewind, isStartAsked }: MarkedFacts): Start
   return isStartAsked && rewind === 'lost' ? 'move aside' : 'rewind again'
 }
 
-/** A bootstrap and a copy from a backup need no leader, so their remains must not block the next attempt. */
+/**
+ * Whether the remains of the unfinished work may be cleared away. That normally needs a leader to copy from. But a bootstrap and a copy from a
+ * backup need no leader, so their remains must not block the next attempt.
+ */
 function isDispensable({ replacements, writer, content, origin }: MarkedFacts): boolean {
   if (replacements === 'leader') return true
   if (replacements === 'hands off' || (content === 'database' && origin !== 'marked')) return false

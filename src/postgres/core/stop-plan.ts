@@ -1,7 +1,7 @@
 /*
  * When a stop becomes an immediate stop or a kill.
  *
- * Invariant: a shutdown that makes progress before its checkpoint is cut short only by the caller's own limit.
+ * Invariant: as long as a shutdown makes progress towards its shutdown checkpoint, only the time limit that the caller has set cuts it short.
  */
 import { elapsedMs, type Instant } from '../../cluster/time.ts'
 import type { StopMode, StopRequest } from '../../ports/postgres.ts'
@@ -29,7 +29,7 @@ export interface StopFacts {
   /** For how long the shutdown has made no progress. */
   readonly stalledMs: number
   readonly senders: readonly Sender[]
-  /** What the archiver says that it does; `null`: there is none. */
+  /** The archiver's activity according to its process title; `null`: there is no archiver. */
   readonly archiver: string | null
   /** The cluster takes no writes until this stop has ended. */
   readonly blocksWrites: boolean
@@ -44,21 +44,24 @@ export interface StopLimits {
   readonly isSuspect: boolean
 }
 
-/** `skip-rest`: the data directory is shut down cleanly, and what remains of the server is ended. */
+/** `skip-rest`: the shutdown checkpoint is written, so the agent stops waiting for the WAL senders and the archiver, and ends them. */
 export type StopStep =
   | { readonly kind: 'wait' | 'skip-rest' | 'kill' }
   | { readonly kind: 'end-senders'; readonly senders: readonly Sender[] }
 
-/** A postmaster reacts to a signal within microseconds. One that does not is suspended or stuck. */
+/** A server that seems to hang is killed if its postmaster has not reacted to the stop signal for this long. A healthy one takes microseconds. */
 const NOTICE_MS = 1000
-/** After a switchover only the old primary can archive its last WAL. While no client waits, one file may take this long to archive. */
+/**
+ * If the stop does not hold up the cluster's writes, one WAL file may take this long to archive. After a switchover only the old primary can
+ * archive its last WAL.
+ */
 const ARCHIVE_FILE_MS = 60_000
 /** A sender that lags by less than this cannot be blocked, because that much WAL fits into any socket buffer. */
 const BLOCKING_LAG_BYTES = 64 * 1024
 
 /** The interval between checks of a shutdown. A healthy stop is mostly over before the first check. */
 export const STOP_LOOK_MS = 200
-/** The limit for each hook before the signal if the server seems to hang, because the hook may wait for that very server. */
+/** The time limit for each hook that runs before the stop signal, if the server seems to hang. The hook may be waiting for that very server. */
 export const SUSPECT_HOOK_MS = 1000
 /**
  * The time from SIGQUIT to SIGKILL. It is short because sessions go on writing while a postmaster does not react to SIGQUIT, and SIGKILL harms
@@ -76,7 +79,10 @@ export function blocksWritesNow(request: Pick<StopRequest, 'blocksWrites' | 'for
   return request.blocksWrites?.() ?? request.forRestart === true
 }
 
-/** Tells at each look for how long a value has been the same. Time in which the agent itself did not run is not counted. */
+/**
+ * Returns a function that is called with a value at each check, and says for how long that value has been unchanged. Time in which the agent itself
+ * did not run is not counted.
+ */
 export function ageSince(began: Instant): (value: string, now: Instant) => number {
   let last: string | null = null
   let lookedAt = began

@@ -74,7 +74,7 @@ test('if a server does not show its checkpointer, only a waiting commit proves t
   assert.equal(doubt(1000, 'b', null, { pid: null, commitsWaitFor: 'standby' }), undefined)
 })
 
-test('an idle checkpointer does not prove that standby names are enforced while the postmaster may still have to signal it', () => {
+test('an idle checkpointer is no evidence that commits wait for the new standby names while the postmaster may not yet have signalled the reload to it', () => {
   for (const [postmaster, provenAt] of [
     ['S', 1010],
     ['R', 1100],
@@ -88,7 +88,7 @@ test('an idle checkpointer does not prove that standby names are enforced while 
   }
 })
 
-test('standby names that the agent has emptied and set again must be proven enforced anew, although no observation showed them empty', () => {
+test('after the agent has emptied synchronous_standby_names and set it again, the names count as enforced only on new evidence, even if no observation showed them empty', () => {
   const { enforcement, mark } = watched()
   assert.equal(mark(0, 'b', 'CheckpointerMain').syncDoubt, undefined)
   enforcement.noteEmptied()
@@ -96,7 +96,7 @@ test('standby names that the agent has emptied and set again must be proven enfo
   assert.equal(mark(2000, 'b', 'CheckpointerMain').syncDoubt, undefined)
 })
 
-test('commits may wait despite an empty synchronous_standby_names until the checkpointer has been idle', () => {
+test('after synchronous_standby_names is emptied, the agent assumes that commits can still wait until it has seen the checkpointer idle', () => {
   const { mark } = watched()
   mark(0, 'b', 'CheckpointerMain')
   assert.equal(mark(1000, '', 'CheckpointerMain').mayWaitWithoutNames, true, 'it may not have the signal yet')
@@ -105,14 +105,14 @@ test('commits may wait despite an empty synchronous_standby_names until the chec
   assert.equal(mark(4000, '', 'DataFileSync').mayWaitWithoutNames, undefined)
 })
 
-test('a new agent learns from a waiting commit that an empty synchronous_standby_names is not in force', () => {
+test('a new agent concludes from a waiting commit that the checkpointer has not yet applied an empty synchronous_standby_names', () => {
   const { mark } = watched()
   assert.equal(mark(0, '', 'DataFileSync').mayWaitWithoutNames, undefined)
   assert.equal(mark(1000, '', 'DataFileSync', { commitsWaitFor: 'standby' }).mayWaitWithoutNames, true)
   assert.equal(mark(2000, '', 'DataFileSync').mayWaitWithoutNames, true, 'the agent has released that commit')
 })
 
-test("the agent's own WAL receiver is no standby, and standby names do not count as enforced while it can confirm commits", () => {
+test("the agent's own WAL receiver is hidden from the list of standbys, and standby names do not count as enforced while that receiver can confirm commits", () => {
   const { mark } = watched()
   const standby = { applicationName: 'b', syncPriority: 1 }
   const walSenders = [standby, { applicationName: STRICT_PLACEHOLDER, syncPriority: 1 }]

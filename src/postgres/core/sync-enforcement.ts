@@ -23,8 +23,9 @@ const IDLE: readonly string[] = [...IDLE_CHECKPOINTER_WAITS, 'untracked']
 /** During a reload the checkpointer has no wait event, except for the lock that guards the flag. */
 const IN_RELOAD: readonly string[] = ['', 'SyncRep', 'SyncRepLock']
 /**
- * The postmaster signals its children one by one, so a session can show the names before the checkpointer has the signal. A
- * postmaster that sleeps again has signalled them all. One that is never seen asleep, as in a storm of connections, gets this long.
+ * The time after which the checkpointer is assumed to have got the reload signal, if the postmaster is never seen asleep, as in a storm of
+ * connections. The postmaster signals its children one by one, so a session can show the new standby names before the checkpointer has the signal.
+ * A postmaster that sleeps again has signalled them all.
  */
 const SIGNAL_MS = 100
 /**
@@ -38,7 +39,7 @@ const UNKNOWN_PAST = { since: LONG_AGO, doubt: 'unproven' } as const
 /** The state is `S` for a sleeping process. A process that is stopped or waits for a CPU has another state, but keeps its last wait event. */
 type ProcessLookup = (pid: number) => { readonly state: string; readonly parent: number } | null
 
-/** What is known of one checkpointer since the names were last seen to become empty or not empty. */
+/** What is known about one checkpointer since `synchronous_standby_names` was last seen to change between empty and not empty. */
 interface Evidence {
   readonly checkpointer: number | null
   readonly hasNames: boolean
@@ -76,7 +77,7 @@ export class SyncEnforcement {
     const { checkpointer, hasNames, doubt } = evidence
     if (!hasNames)
       return doubt === 'reload pending' && checkpointer !== null ? { ...seen, mayWaitWithoutNames: true } : seen
-    // A WAL sender with a priority confirms commits like a standby.
+    // While the WAL sender of the agent's own receiver has a `sync_priority`, that receiver can confirm commits in place of a real standby.
     if (receivers.some(({ syncPriority }) => syncPriority > 0)) return { ...seen, syncDoubt: 'reload pending' }
     return doubt ? { ...seen, syncDoubt: doubt } : seen
   }

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { planTurn } from './turn.ts'
 
-test('following an upstream fires on_role_change if it changes a role that a callback has announced, and otherwise on_start, on_restart or on_reload', () => {
+test('making a server follow as a replica fires on_role_change if a callback has announced another role before, and otherwise on_start, on_restart or on_reload', () => {
   for (const [isAlive, reload, means] of [
     [false, true, 'start'],
     [false, false, 'start'],

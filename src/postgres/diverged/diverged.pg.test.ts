@@ -24,7 +24,7 @@ const SETTINGS: MemberChanges = {
   },
   bootstrap: { initdb: [{ locale: 'C' }, { 'wal-segsize': '1' }, 'no-sync', 'data-checksums'] },
 }
-/** Each entry makes one commit. */
+/** The statements whose commits only the old primary has. Each entry makes one commit. */
 const LOST = [
   'COMMIT',
   'INSERT INTO public.orders VALUES (1)',
@@ -113,7 +113,7 @@ test('commits after the fork point are counted with their times and tables, befo
   }
 })
 
-test('the size cap keeps the segments next to the fork point, and does not change the count', async () => {
+test('if diverged WAL exceeds diverged_wal.max_size, the first segments from the fork point on are saved, and all commits are still counted', async () => {
   const report = await saved(await agent({ maxBytes: 2.5 * MB }))
   assert.deepEqual([report.commits, report.saved_bytes], [COMMITS, 2 * MB])
   assert.match(report.save_error ?? '', /diverged_wal.max_size/)
@@ -149,7 +149,7 @@ test('without pg_waldump, or without an answer of the leader, the WAL is saved w
   for (const report of [noTool, noLeader]) assert.ok((await segmentsOf(report)).length > LOST.length)
 })
 
-test('a damaged or missing segment makes the count a lower bound, and the rest is saved', async () => {
+test('a damaged or missing segment of diverged WAL is reported as a read error, the readable commits are counted, and a damaged segment is still saved', async () => {
   const names = await segmentsOf(await saved(await agent()))
   const path = join(old.dataDir, 'pg_wal', names[2] ?? '')
   const content = await readFile(path)
@@ -169,7 +169,7 @@ test('a damaged or missing segment makes the count a lower bound, and the rest i
   assert.equal(missing.commits, COMMITS - 1)
 })
 
-test('the next agent shows saved WAL until it is deleted or expires, and touches no other file', async () => {
+test('a new agent reports the saved diverged WAL until it expires or is deleted, and the expiry removes no other file from the directory', async () => {
   const dir = join(old.root, 'kept')
   const report = await saved(await agent({ dir }))
   await writeFile(join(dir, 'notes'), '')
@@ -184,7 +184,7 @@ test('the next agent shows saved WAL until it is deleted or expires, and touches
   assert.deepEqual(store.reports, [])
 })
 
-test('a replica that has not diverged saves nothing; a promoted one counts its commits on both timelines, and its WAL displaces older saved WAL', async () => {
+test('a replica that has not diverged saves no WAL; one that was promoted counts its diverged commits on both timelines, and older saved WAL is deleted to make room', async () => {
   const ahead = await herd.replicaOf(leader, 'node-3', SETTINGS)
   const winner = await herd.replicaOf(leader, 'node-4', SETTINGS)
   await winner.lifecycle.stop(CRASH, never)

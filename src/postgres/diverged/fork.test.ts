@@ -9,7 +9,7 @@ function on(own: number, ends: Readonly<Record<number, number>> = {}): Ancestry 
   return { timeline: timeline(own), history: parseTimelineHistory(lines.join('\n')) }
 }
 
-test('the fork point is where the first of two servers left their last common timeline', () => {
+test('the fork point of two servers is the earliest LSN at which either of them left their last common timeline', () => {
   for (const [a, b, fork] of [
     [on(1), on(1), null],
     [on(2, { 1: 100 }), on(2, { 1: 100 }), null],
@@ -17,7 +17,7 @@ test('the fork point is where the first of two servers left their last common ti
     [on(2, { 1: 100 }), on(3, { 1: 100, 2: 200 }), 200],
     [on(2, { 1: 100 }), on(3, { 1: 100 }), 100],
     [on(2, { 1: 150 }), on(2, { 1: 100 }), 100],
-    // A PITR that was to follow timeline 2 has stopped before that timeline began.
+    // Timeline 3 comes from a PITR towards timeline 2 that stopped at LSN 100, before timeline 2 began at LSN 200.
     [on(2, { 1: 200 }), on(3, { 1: 200, 2: 100 }), 100],
     [on(1), on(3, { 1: 200, 2: 100 }), 100],
     [on(3, { 1: 200, 2: 100 }), on(4, { 1: 200, 2: 100, 3: 150 }), 150],

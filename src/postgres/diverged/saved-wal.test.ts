@@ -4,7 +4,7 @@ import { saveLimit } from './saved-wal.ts'
 
 const MB = 1024 ** 2
 
-test('saved WAL leaves room on the disk for the rejoin', () => {
+test('the size limit for saving diverged WAL is lowered on a nearly full disk, so that room remains for the rejoin', () => {
   for (const [free, allowed, reason] of [
     [0, 0, /has only 0 B free/],
     [300, 44, /free/],

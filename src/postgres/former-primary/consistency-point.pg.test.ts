@@ -59,24 +59,24 @@ async function nextAgent(member: TestMember, recoveryConf: Readonly<Record<strin
   return next
 }
 
-/** The ballast takes more pages than `shared_buffers` has, so that the deletion reaches the disk. */
+/** Deletes all orders. Then it fills a table that is larger than `shared_buffers`, which forces the changed pages of `orders` to the disk. */
 async function deleteOrders(member: TestMember): Promise<void> {
   await member.ask('DELETE FROM public.orders')
   await member.ask('CREATE TABLE public.ballast (i int)')
   await member.ask('INSERT INTO public.ballast SELECT generate_series(1, 50000)')
 }
 
-test('a primary that crashed before its first checkpoint opens for reads only after it has replayed all its own WAL', async () => {
+test('a primary that crashed before its first checkpoint, when started as a standby, opens for reads only after it has replayed all its own WAL', async () => {
   const member = await primaryWithOrders()
   await restartAsStandby(member)
   await crashAfterPromotion(member, () => deleteOrders(member))
-  // The delay applies only once PostgreSQL takes the data for consistent.
+  // recovery_min_apply_delay takes effect only after the consistency point. If that point came too early, the rows below would be missing.
   const delayed = await nextAgent(member, { recovery_min_apply_delay: '1h' })
   assert.equal(await delayed.lifecycle.follow(ALONE, never), 'running')
   assert.equal(await delayed.ask('SELECT count(*)::int FROM public.ballast'), 50_000)
 })
 
-test('a crashed primary with a logical slot replays its own WAL too', async () => {
+test('a crashed primary with a logical slot, when started as a standby, replays all its own WAL and keeps the slot', async () => {
   const member = await herd.primary('node-1', { ...SETTINGS, parameters: { ...PARAMETERS, wal_level: 'logical' } })
   await member.ask('CREATE TABLE public.orders ()')
   await member.ask(`SELECT pg_create_logical_replication_slot('consumer', 'pgoutput')::text`)
@@ -113,7 +113,7 @@ test('a primary that crashed before its first checkpoint is rewound, and does no
   assert.equal(await old.ask('SELECT count(*)::int FROM public.orders'), 1000)
 })
 
-test('a crashed primary that follows keeps its minimum recovery point ahead of the pages that it writes', async () => {
+test('a crashed primary that follows as a standby keeps its minimum recovery point at or beyond the LSN of the pages that it writes', async () => {
   const old = await primaryWithOrders()
   const current = await herd.replicaOf(old, 'node-2', SETTINGS)
   await old.ask(`SELECT pg_logical_emit_message(true, 'test', repeat('x', 20000000))`)
@@ -135,7 +135,7 @@ test('a crashed primary that follows keeps its minimum recovery point ahead of t
   assert.ok(high * 2 ** 32 + low <= (control?.minRecoveryLsn ?? 0), 'the page is newer than the minimum recovery point')
 })
 
-test('a record that the crash has torn at the end of a segment is not waited for', async () => {
+test('a crashed primary starts as a standby although its last WAL record continues in a segment that is missing', async () => {
   const member = await primaryWithOrders()
   await restartAsStandby(member)
   let last: unknown
@@ -150,7 +150,7 @@ test('a record that the crash has torn at the end of a segment is not waited for
   assert.match(member.log.lines.join('\n'), REPLAYS)
 })
 
-test('the replay goes past a checkpoint that the control file lacks, also when the first attempt hangs and is killed', async () => {
+test('a crashed primary replays its WAL to the end, past a checkpoint that its control file lacks, even after earlier attempts have hung or ended early', async () => {
   const member = await primaryWithOrders()
   const controlFile = join(member.dataDir, 'global', 'pg_control')
   await restartAsStandby(member)
@@ -184,7 +184,7 @@ test('the replay goes past a checkpoint that the control file lacks, also when t
   assert.ok(((await next.dataDirectory.controlData(never))?.minRecoveryLsn ?? 0) >= end)
 })
 
-test('without an upstream a crashed primary replays its WAL once, and is restarted before it gets an upstream', async () => {
+test('a crashed primary that starts as a standby without an upstream needs no separate replay of its WAL, and needs a restart to get an upstream', async () => {
   const crashed = await primaryWithOrders()
   const { upstream } = await herd.replicaOf(crashed, 'node-2', SETTINGS)
   await crashed.lifecycle.stop(CRASH, never)

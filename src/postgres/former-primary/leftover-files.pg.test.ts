@@ -92,7 +92,7 @@ async function followsAsNewCopy(old: TestMember, current: TestMember): Promise<v
   await follow(old, current)
 }
 
-test('files of a lost transaction do not become part of the tables that get their numbers; older tables with higher numbers are not suspect', async () => {
+test('relation files that a crashed primary wrote without WAL are suspect and force a new copy, because the new primary reuses their numbers; older tables with higher numbers are not suspect', async () => {
   const old = await primaryWithSource()
   await restartAtOid(old, 60_000)
   await run(
@@ -119,7 +119,7 @@ test('files of a lost transaction do not become part of the tables that get thei
   await old.ask('INSERT INTO public.scratch VALUES (1)')
 })
 
-test('no rewind leaves a page of an index from a lost transaction where the leader has an unused page', async () => {
+test('a former primary with a leftover index file whose number the leader has reused for a table is not rewound, and its new copy has no page of that index', async () => {
   const old = await primaryWithSource()
   await restartAtOid(old, 50_000)
   const current = await herd.replicaOf(old, 'node-2', QUIET)
@@ -135,13 +135,13 @@ test('no rewind leaves a page of an index from a lost transaction where the lead
   await followsAsNewCopy(old, current)
   await hasReplayed(old, current)
   await old.ask('CHECKPOINT')
-  // Where the special space begins, and the page size with the layout version.
+  // These bytes mark a B-tree page header: pd_special (8176), and pd_pagesize_version (8192 + 4).
   const indexHeader = Buffer.from(new Uint16Array([8176, 8196]).buffer)
   assert.ok(!(await readFile(join(old.dataDir, index))).includes(indexHeader), 'a page has the header of a B-tree')
   assert.equal(await old.ask('SELECT count(*)::int FROM public.b'), 8000)
 })
 
-test('leftover relation files, in tablespaces too, prevent only a start with an upstream, even after a start without one', async () => {
+test('leftover relation files, also in a tablespace, allow a start as a primary or as a standby without an upstream, but still prevent a later start with an upstream', async () => {
   const member = await primaryWithSource()
   await mkdir(join(member.root, 'space'))
   await run(
@@ -164,7 +164,7 @@ test('leftover relation files, in tablespaces too, prevent only a start with an 
   assert.deepEqual(await present(), [true, true])
 })
 
-test('an ordinary crash amid DDL leaves no suspect file', async () => {
+test('an ordinary crash during DDL leaves no file that keeps the server from starting with an upstream', async () => {
   const member = await primaryWithSource()
   await restartAtOid(member, 50_000)
   await run(member, 'CREATE TABLE public.recent AS SELECT 1 AS i', 'VACUUM FULL public.source')
@@ -174,7 +174,7 @@ test('an ordinary crash amid DDL leaves no suspect file', async () => {
   assert.equal(await member.ask('SELECT i FROM public.recent'), 1)
 })
 
-test('a torn page of pg_class loses no rows of any table, and after a crash recovery no file is suspect', async () => {
+test('after a crash with a torn page of pg_class no table loses rows, and no relation file counts as left over once crash recovery has run', async () => {
   const member = await primaryWithSource()
   await restartAtOid(member, 60_000)
   await run(member, 'VACUUM FULL pg_class', each('CREATE TABLE public.t%s AS SELECT generate_series(1, 299) AS i', 150))

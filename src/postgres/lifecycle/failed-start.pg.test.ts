@@ -24,7 +24,7 @@ after(() => herd.removeAll())
 
 const reason = (): string => member.problems.list.find(({ code }) => code === 'cannot_start')?.text ?? ''
 
-test('an empty postmaster.pid stays while its server runs, and does not stop the recovery after a crash', async () => {
+test('an empty postmaster.pid is not removed while its server runs, and a zero-filled one does not prevent single-user recovery after a crash', async () => {
   const { config, log, dataDir } = member
   const path = join(dataDir, 'postmaster.pid')
   const content = await readText(path)

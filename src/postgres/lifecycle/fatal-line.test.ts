@@ -14,12 +14,12 @@ test('the reason of a failed start is found in each log format, and errors that 
   assert.equal(fatalLine('[6] LOG:  database system is shut down'), null)
 })
 
-test('a password in the line is hidden', () => {
+test('a password in the FATAL line of a failed start is masked', () => {
   for (const quoted of ["host=a password='very secret'", 'postgres://app:secret@db/x'])
     assert.match(fatalLine(`FATAL:  invalid value "${quoted}"`) ?? '', /^FATAL: invalid value (?!.*secret)/)
 })
 
-test('a port that is in use is named, and no other failure to listen is taken for that', () => {
+test('a start that fails because its port is in use gets a hint that says so, and another failure to bind gets no such hint', () => {
   const failed = (reason: string): string =>
     fatalLine(`LOG:  could not bind IPv4 address "0.0.0.0": ${reason}\nFATAL:  could not create any TCP/IP sockets`) ??
     ''

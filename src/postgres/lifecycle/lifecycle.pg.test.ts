@@ -145,8 +145,8 @@ test('the WAL positions of the shutdown checkpoint are read after a clean stop, 
   assert.equal(positions.previous, positions.checkpoint)
 })
 
-test('the end of a killed postmaster is an event, for a server that the agent started and for an adopted one', async (t) => {
-  // The periodic check of the postmaster, each second or less often, is disabled.
+test('the agent notices a killed postmaster without polling, whether it has started the server or adopted it', async (t) => {
+  // Stretches every sleep of a second or more to ten minutes, which disables the periodic check of the postmaster.
   const sleep = systemClock.sleep.bind(systemClock)
   t.mock.method(systemClock, 'sleep', (ms: number, signal: AbortSignal) => sleep(ms < 1000 ? ms : 600_000, signal))
   for (const adopted of [false, true]) {
@@ -218,7 +218,7 @@ test('an agent that starts while its server is running adopts the server and lea
   assert.equal(third.postgres.state, 'stopped')
 })
 
-test('1.5 a start on a taken port fails as soon as PostgreSQL gives up, and says so in the state', async (t) => {
+test('1.5 a start on a port that is in use fails as soon as PostgreSQL exits, and the state becomes `start failed`', async (t) => {
   const taken = createServer()
   await new Promise<void>((resolve) => taken.listen(cluster.port, '127.0.0.1', resolve))
   const { lifecycle, postgres, problems, log } = agent()
@@ -240,7 +240,7 @@ test('1.5 a missing binary is reported in one line', async () => {
   )
 })
 
-test('1.5 a start that is cancelled before its launch launches nothing, one that is launched is killed', async () => {
+test('1.5 cancelling a start launches no postmaster if none was launched yet, and otherwise kills the postmaster', async () => {
   const { lifecycle, postgres } = agent()
   const early = lifecycle.start(START, never)
   await lifecycle.cancelStart()
@@ -291,7 +291,7 @@ test('1.7 while the archiver still works, a stop calls onSafePoint once, and the
   }
 })
 
-test('1.7 a client that a smart stop waits for is ended when the time is over', async () => {
+test('1.7 a smart shutdown that waits for a client becomes an immediate shutdown at the time limit of the stop', async () => {
   const { lifecycle, log } = agent()
   await lifecycle.start(START, never)
   const client = cluster.sql('SELECT pg_sleep(60)').catch(() => 'ended')
@@ -308,7 +308,7 @@ test('1.7 a client that a smart stop waits for is ended when the time is over', 
   )
 })
 
-test('1.7 a server that hangs is killed with its children when the time is over, and observing it ends in time', async (t) => {
+test('1.7 the observation of a suspended server fails within 4 s, and a stop kills its postmaster and children at the time limit', async (t) => {
   const hung = agent()
   const { lifecycle, sql, postgres, log } = hung
   await lifecycle.start(START, never)
@@ -324,7 +324,7 @@ test('1.7 a server that hangs is killed with its children when the time is over,
   assert.ok(children.every((pid) => processStat(pid)?.state !== 'T'))
 })
 
-test('1.7 an immediate stop does not wait for a postmaster that does not react while its sessions go on', async (t) => {
+test('1.7 an immediate stop ends a suspended postmaster and its busy session within 2 s', async (t) => {
   const frozen = agent()
   await frozen.lifecycle.start(START, never)
   const busy = cluster.sql('SELECT count(*) FROM generate_series(1, 1000000000)').catch(() => 'ended')
@@ -395,7 +395,7 @@ test('a standby that is promoted by hand while it is restarted to follow comes b
   assert.equal(await alone.sql('SELECT pg_is_in_recovery()'), 't')
 })
 
-test('a restart that outlasts its caller fires on_restart when the server first accepts connections, and on_start if it later does so again', async (t) => {
+test('a restart whose caller stops waiting still fires on_restart when the server accepts connections, and a later return from `starting` fires on_start', async (t) => {
   const { lifecycle, callbacks, postgres } = agent()
   await lifecycle.start(START, never)
   t.after(() => lifecycle.stop(STOP, never))
@@ -484,7 +484,7 @@ test('a promotion is not delayed if the old primary ended a moment before it', a
   await standby.lifecycle.stop(STOP, never)
 })
 
-test('a crashed server is cleanly shut down after recovery in single-user mode', async () => {
+test('crash recovery in single-user mode leaves a crashed server cleanly shut down', async () => {
   const crashed = agent()
   await crashed.lifecycle.start(START, never)
   signalProcess(pidOf(crashed), 'SIGKILL')
@@ -535,7 +535,7 @@ test('a pid file that names a foreign process does not keep PostgreSQL from star
   foreign.kill('SIGKILL')
 })
 
-test('the next agent knows of a promotion that is under way, although the server does not show it', async () => {
+test('a new agent knows that the previous agent has requested a promotion, although the server is still in recovery', async () => {
   await writeFile(join(cluster.dataDir, 'standby.signal'), '')
   const first = agent()
   assert.equal(await first.lifecycle.start({ ...START, role: 'replica' }, never), 'running')

@@ -4,7 +4,11 @@ import type { Instant } from '../../cluster/time.ts'
 import type { LocalDataDirectory } from '../data-directory.ts'
 import { awaitLoweredMinima } from './lowered-minima.ts'
 
-/** @param replayedAfterMs when the control file of the standby shows the leader's lowered value, 100, instead of 150 */
+/**
+ * Waits as before a standby's restart for a change of max_connections.
+ * @param replayedAfterMs the time after which the standby's control file shows the leader's lowered value, 100, instead of 150
+ * @returns how long the wait took, and the warnings
+ */
 async function waited(oldValue: string, newValue: string, replayedAfterMs: number): Promise<[number, string[]]> {
   let now = 0
   const warnings: string[] = []
@@ -22,7 +26,7 @@ async function waited(oldValue: string, newValue: string, replayedAfterMs: numbe
   return [now, warnings]
 }
 
-test('the restart of a standby for a lowered limit waits until it has replayed the lower value of its leader', async () => {
+test('the restart of a standby for a lower max_connections waits up to 8 s until the standby has replayed the same change from its leader', async () => {
   assert.deepEqual(await waited('150', '100', 1000), [1000, []])
   assert.deepEqual(await waited('150', '200', 1000), [0, []], 'raised: at once')
   const [ms, [warning]] = await waited('150', '100', Infinity)

@@ -39,7 +39,7 @@ test('a timeline ID that is not ahead of the current one, or absurdly far ahead,
   assert.deepEqual(await names(), [])
 })
 
-test('the placeholder history files of a promotion that never happened are removed, and those below a real timeline stay', async (t) => {
+test('the placeholder history files of a promotion that never happened are removed, and those with a lower ID than an existing timeline stay', async (t) => {
   const { dataDir, wal, names } = await directory(t, '00000002.history')
   await passTimelines(dataDir, timeline(2), timeline(4))
   await writeFile(join(wal, '00000004.history'), '2\t0/4000000\tno recovery target specified\n')

@@ -21,7 +21,7 @@ const startTime = (): Promise<unknown> => ask('SELECT pg_postmaster_start_time()
 const promote = async (): Promise<void> => assert.equal(await ask('SELECT pg_promote()'), true)
 const file = (name: string): string => join(member.dataDir, name)
 
-/** `before_stop` runs after the agent's last check, and before the signal. */
+/** Makes the `before_stop` hook promote the server. That hook runs after the agent's last check for a promotion, and before the stop signal. */
 function promoteBeforeSignal(): void {
   const beforeStop = `${member.config().postgresql.binDir}/pg_ctl promote -s -D ${member.dataDir}`
   member.change({ dynamic, postgresql: { beforeStop } })
@@ -67,7 +67,7 @@ test('a promotion by hand that ends after the last check of a restart is not und
   assert.equal(existsSync(file('standby.signal')), false)
 })
 
-test('a stop for a rewind fails if the standby was promoted meanwhile, and the primary runs again', async () => {
+test('in a pause, a stop for a rewind fails if the standby was promoted by hand meanwhile, and the server runs again as a primary', async () => {
   promoteBeforeSignal()
   assert.equal(await member.lifecycle.stop({ ...STOP, unlessPromoted: true }, never), 'failed')
   assert.equal(await isStandby(), false)
@@ -84,7 +84,7 @@ test('a server that is promoted during its restart comes back as a standby if th
   assert.equal(await isStandby(), true)
 })
 
-test('in a pause a standby still restarts to follow, and a requested restart starts the server in the role that its files give it', async () => {
+test('in a pause the agent still restarts an unpromoted standby to follow its upstream, and a requested restart starts the server in the role that its files give it', async () => {
   const since = await startTime()
   assert.equal(await member.lifecycle.follow(RESTART, never), 'running')
   assert.notEqual(await startTime(), since)

@@ -54,7 +54,7 @@ function standby(t: TestContext, paused: boolean) {
   return { host, problems, lifecycle, promote: () => rmSync(signalFile, { force: true }) }
 }
 
-test('a stop that is called off no longer reports that it waits for its restartpoint', async (t) => {
+test('when a stop is called off because the DBA promotes the standby during its restartpoint, the problem shutdown_waits is cleared', async (t) => {
   const { host, problems, lifecycle, promote } = standby(t, true)
   host.duringCheckpoint = () => {
     problems.report('shutdown_waits', 'the shutdown of PostgreSQL waits for a CHECKPOINT')

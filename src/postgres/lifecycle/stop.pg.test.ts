@@ -10,7 +10,7 @@ import { serverOf, type TestServer } from '../../../test/support/server.ts'
 const never = new AbortController().signal
 const STOP = { mode: 'fast', checkpoint: true, limitMs: null } as const
 const LIMIT_MS = 30_000
-/** More than the socket buffers hold. */
+/** Writes more WAL than the socket buffers of a replication connection hold. */
 const MUCH_WAL = "SELECT count(pg_logical_emit_message(true, 'test', repeat('x', 10000))) FROM generate_series(1, 300)"
 
 before(leaveRoot)
@@ -57,7 +57,7 @@ for (const [buffer, statement] of [
   ['an empty', 'CREATE TABLE t (n int)'],
   ['a full', MUCH_WAL],
 ] as const) {
-  test(`a frozen logical consumer with ${buffer} socket is named and disconnected`, async (t) => {
+  test(`a stop that waits for a frozen logical consumer with ${buffer} socket buffer logs its slot, disconnects it and ends cleanly`, async (t) => {
     const server = await running(t)
     await server.cluster.sql("SELECT pg_create_logical_replication_slot('orders', 'test_decoding')")
     await frozenClient(t, server.cluster, 'pg_recvlogical', ['-d', 'postgres', '-S', 'orders', '--start', '-f', '-'])
@@ -65,7 +65,7 @@ for (const [buffer, statement] of [
     await assertStopsCleanly(server, /waits for the consumer of logical slot orders/)
   })
 
-  test(`a frozen standby with ${buffer} socket is named and disconnected`, async (t) => {
+  test(`a stop that waits for a frozen standby with ${buffer} socket buffer logs its name, disconnects it and ends cleanly`, async (t) => {
     const server = await running(t)
     await frozenClient(t, server.cluster, 'pg_receivewal', ['-D', server.cluster.root])
     await server.cluster.sql(statement)
@@ -73,12 +73,12 @@ for (const [buffer, statement] of [
   })
 }
 
-test('a hanging archive_command is named and ended', async (t) => {
+test('a stop that waits for a hanging archive_command logs that, ends the command and ends cleanly', async (t) => {
   const server = await running(t, "archive_mode = on\narchive_command = 'sleep 100'")
   await assertStopsCleanly(server, /waits for the archiver archiving 0000/)
 })
 
-test('a stop with a stall limit kills a suspended postmaster', async (t) => {
+test('a stop kills a suspended postmaster once the shutdown has made no progress for stallLimitMs', async (t) => {
   const { postgres, lifecycle } = await running(t)
   const postmaster = postgres.current()
   assert.ok(postmaster)
@@ -87,7 +87,7 @@ test('a stop with a stall limit kills a suspended postmaster', async (t) => {
   assert.equal(postgres.isAlive(), false)
 })
 
-/** The number of the postmaster's children goes up and down, since each connection has a process until it is refused. */
+/** Keeps opening and closing connections. Each has a process until it is refused, so the number of the postmaster's children goes up and down. */
 function keepConnecting(t: TestContext, { port }: TestCluster): void {
   const open: Socket[] = []
   const timer = setInterval(() => {
@@ -101,7 +101,7 @@ function keepConnecting(t: TestContext, { port }: TestCluster): void {
 }
 
 for (const kind of ['client backend', 'checkpointer']) {
-  test(`clients that keep connecting do not extend the stall limit of a stop that waits for a ${kind}`, async (t) => {
+  test(`a stop that waits for a suspended ${kind} still ends the server after stallLimitMs, because new connections do not count as progress`, async (t) => {
     const { cluster, lifecycle, postgres } = await running(t)
     const hung = `SELECT pid FROM pg_stat_activity WHERE backend_type = '${kind}' AND application_name <> 'psql' LIMIT 1`
     const pid = Number(await cluster.sql(hung))

@@ -37,7 +37,7 @@ test('only what archive_command has printed is taken from the log, without secre
   assert.equal(archiveErrorIn(`${BEFORE}some other output\n`), null)
 })
 
-test('the error is read from the file of the logging collector, and belongs to one WAL file', async (t) => {
+test('the error of archive_command is read from the file of the logging collector, and is not reported for another WAL file', async (t) => {
   const dataDir = mkdtempSync(join(tmpdir(), 'matriarch-archive-error-'))
   t.after(() => rmSync(dataDir, { recursive: true }))
   writeFileSync(join(dataDir, 'current_logfiles'), 'stderr server.log\n')
@@ -62,7 +62,7 @@ test('without a log to read, a trial of archive_command runs at most once a minu
   await shows('II at line 3:***', 120_000)
 })
 
-test('a long error keeps its cause, at its end or before the hints', () => {
+test('when a long error of archive_command is shortened, its cause is kept, whether that is at the end or before the hints', () => {
   const path = `/mnt/${'backups/'.repeat(12)}wal_005/000000010000000000000003.lz4.tmp`
   const published = (printed: string): string => {
     const file = '000000010000000000000003.00000028.backup'
@@ -89,7 +89,7 @@ test('a long error keeps its cause, at its end or before the hints', () => {
   )
 })
 
-test('an error that differs only in a random file name is no new problem', async () => {
+test('the reported error of archive_command stays the same if only a random file name in it changes', async () => {
   const printed = ['open tmp.3fa9c1de: denied', 'open tmp.b07e44aa: denied', 'open tmp.b07e44aa: disk full']
   const errors = new ArchiveError(async () => printed.shift() ?? null)
   const shown = new Set<string | null>()
@@ -120,7 +120,7 @@ test('only an archive_command that is a plain call of pgBackRest gets a trial ru
     assert.equal(pgBackRestCall(other), null, other)
 })
 
-test('an archive_command with WAL-G gets a trial run only if it is a plain call, and with the settings that it names', () => {
+test('an archive_command with WAL-G gets a trial run only if it is a plain call, and the trial keeps its envdir or --config', () => {
   assert.deepEqual(walGCall('envdir "/run/env" wal-g wal-push "%p"'), ['envdir', '/run/env', 'wal-g'])
   assert.deepEqual(walGCall('/bin/wal-g --config=/a.json  wal-push %p'), ['/bin/wal-g', '--config=/a.json'])
   for (const other of [

@@ -10,7 +10,7 @@ const never = new AbortController().signal
 
 before(leaveRoot)
 
-test("each default of synchronous_commit that skips the standbys is found, even if a setting for the agent's role hides it", async (t) => {
+test("each place that sets synchronous_commit to local or off is found, even if the agent's own role overrides it", async (t) => {
   const cluster = await newCluster()
   await cluster.start()
   const { sql, close } = serverOf(cluster)

@@ -6,7 +6,7 @@ import { type Idleness, isHung, nextIdleness } from './hung-recovery.ts'
 const STARTUP = { pid: 7, state: 'S', cpuMs: 30 }
 const CHECKPOINTER = { pid: 9, state: 'S', cpuMs: 0 }
 
-/** One look at the checkpointer every 5 s. */
+/** Whether crash recovery counts as hung after these observations of the checkpointer, which are 5 s apart. The startup process sleeps throughout. */
 function hangs(...looks: readonly (typeof CHECKPOINTER | null)[]): boolean {
   const at = (i: number): Instant => (i * 5000) as Instant
   let idleness: Idleness | null = null
@@ -14,7 +14,7 @@ function hangs(...looks: readonly (typeof CHECKPOINTER | null)[]): boolean {
   return isHung(idleness, at(looks.length - 1))
 }
 
-test('crash recovery hangs when the startup process and the checkpointer have slept for ten seconds', () => {
+test('crash recovery counts as hung once the startup process and the checkpointer have both slept for ten seconds', () => {
   assert.equal(hangs(CHECKPOINTER, CHECKPOINTER), false)
   assert.equal(hangs(CHECKPOINTER, CHECKPOINTER, CHECKPOINTER), true)
 })

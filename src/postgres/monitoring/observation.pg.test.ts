@@ -9,7 +9,6 @@ import { timeline } from '../../cluster/wal/timeline.ts'
 import type { Observation } from '../../ports/postgres-sql.ts'
 import { passTimelines } from '../lifecycle/passed-timelines.ts'
 
-/** Needs initdb, pg_ctl and postgres only, so that it can be run for every major version: PG_BIN=… */
 const never = new AbortController().signal
 const START = { timeoutMs: null, callback: false } as const
 const STOP = { mode: 'fast', checkpoint: false, limitMs: null } as const
@@ -67,7 +66,7 @@ async function copyAsStandby(): Promise<TestCluster> {
   return { ...primary, root: standbyRoot, dataDir, port }
 }
 
-test('12: primary and standby of this major version are seen as they are, and the standby is promoted', async (t) => {
+test('12: the observations of a primary and its standby show their roles, timelines and replication state, and the standby can be promoted', async (t) => {
   const one = serverOf(primary)
   servers.push(one)
   assert.equal(await one.lifecycle.start(START, never), 'running')
@@ -214,7 +213,7 @@ test('a standby is promoted although its replication user cannot log in locally'
   assert.equal((await look(one)).timeline, 2)
 })
 
-test('a look does not log in to a server that is shutting down', async (t) => {
+test('an observation does not log in to a server that is shutting down', async (t) => {
   const cluster = await newCluster()
   const [holder, late] = [serverOf(cluster), serverOf(cluster)]
   t.after(async () => {

@@ -22,7 +22,7 @@ test('the disk probe writes into the data directory and the WAL directory, and c
     assert.equal(statSync(join(directory, place, 'pgsql_tmp.matriarch_probe')).size, 4096)
 })
 
-test('only an error of the disk itself fails the disk probe', async () => {
+test('the disk probe fails on an I/O error or a read-only file system, and counts as unavailable on a full disk, missing permissions or a missing dd', async () => {
   for (const [reason, kind] of [
     ["dd: fsync failed for 'x': Input/output error", 'failed'],
     ["dd: failed to open 'x': Read-only file system", 'failed'],

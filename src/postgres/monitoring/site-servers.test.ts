@@ -7,7 +7,7 @@ import { readSiteAnswer } from './site-servers.ts'
 const ROW = { in_recovery: false, system_identifier: '-1', cluster: 'east', version: '180001', lsn: '0/10' }
 const answer = (changes: SqlRow): SiteAnswer => readSiteAnswer('a:1', { kind: 'rows', rows: [{ ...ROW, ...changes }] })
 
-test("another site's answer is parsed, and its text is bounded and has no control characters", () => {
+test('the answer of a server in another site is parsed, with its cluster name shortened and stripped of control characters; a malformed answer counts as refused', () => {
   assert.deepEqual(answer({ cluster: `\u001b${'x'.repeat(5000)}` }), {
     address: 'a:1',
     kind: 'primary',

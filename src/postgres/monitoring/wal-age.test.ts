@@ -15,13 +15,13 @@ const replicaSeen = (changes: Partial<Observation> = {}) => ({ ...STREAMING, ...
 const primarySeen = () => replicaSeen({ inRecovery: false, walReceiver: null })
 const CUT_OFF = replicaSeen({ walReceiver: null })
 
-/** The observations are ten seconds apart. */
+/** Returns the WAL age (the time since the standby last got WAL) after each of these observations, which are ten seconds apart. */
 function ages(...all: readonly Observation[]): (number | undefined)[] {
   const age = new WalAge()
   return all.map((one, i) => age.mark({ ...one, at: (i * 10_000) as Instant }).withoutWalMs)
 }
 
-test('the WAL age counts from the end of the stream, however long the primary was idle before', () => {
+test("a standby's WAL age is 0 while it streams, even from an idle primary, and counts from when the streaming ended", () => {
   assert.deepEqual(ages(replicaSeen(), replicaSeen(), CUT_OFF, CUT_OFF, replicaSeen()), [0, 0, 10_000, 20_000, 0])
 })
 

@@ -31,7 +31,7 @@ async function problemsOf(cluster: TestCluster): Promise<string> {
   return problems.list.map(({ code, text }) => `${code}: ${text}`).join('\n')
 }
 
-test('a read-only default is reported only while it applies to every client', async (t) => {
+test('default_transaction_read_only is reported as a problem only while it applies to every client', async (t) => {
   const cluster = await started(t, 'default_transaction_read_only = on\n')
   const change = (sql: string): Promise<string> => cluster.sql(`BEGIN READ WRITE; ${sql}; COMMIT`)
   assert.match(await problemsOf(cluster), /^writes_refused: default_transaction_read_only is on/)
@@ -43,7 +43,7 @@ test('a read-only default is reported only while it applies to every client', as
   assert.equal(await problemsOf(cluster), '')
 })
 
-test('wraparound is announced, and reported from the first transaction that PostgreSQL refuses', async (t) => {
+test('a near transaction ID wraparound is reported as wraparound_near, and as writes_refused once PostgreSQL refuses transactions', async (t) => {
   const cluster = await started(t, 'wal_level = logical\nautovacuum = off\n')
   const { binDir, dataDir } = cluster
   await cluster.sql("SELECT pg_create_logical_replication_slot('forgotten', 'pgoutput')")
@@ -66,7 +66,7 @@ test('wraparound is announced, and reported from the first transaction that Post
   assert.match(await problemsOf(cluster), /^writes_refused: .*wraparound[^\n]*$/)
 })
 
-test('multixact wraparound is announced', async (t) => {
+test('a near multixact wraparound is reported as wraparound_near', async (t) => {
   const cluster = await started(t, 'autovacuum = off\n')
   assert.equal(await problemsOf(cluster), '')
   // Faking the age of a database saves creating 1.6 billion multixacts.

@@ -23,12 +23,20 @@ const SUSPECT: Suspect = {
 
 const CASES: readonly (readonly [string, Partial<Suspect>, string])[] = [
   [
-    'another program elsewhere, at the same start time',
+    'the start time matches, but neither the binary nor the directory',
     { startedAt: 1_000_001, executable: '/bin/sh', workingDirectory: '/' },
     'foreign',
   ],
-  ['only the start time can be read', { startedAt: 1_000_001, executable: null, workingDirectory: null }, 'ours'],
-  ['a second path of the directory', { startedAt: 1_000_001, workingDirectory: '/mnt/pgdata' }, 'ours'],
+  [
+    'the start time matches, and nothing else can be read',
+    { startedAt: 1_000_001, executable: null, workingDirectory: null },
+    'ours',
+  ],
+  [
+    'the start time and the binary match, and the directory has another path',
+    { startedAt: 1_000_001, workingDirectory: '/mnt/pgdata' },
+    'ours',
+  ],
   [
     'the start time and the directory match, but not the binary',
     { startedAt: 1_000_002.5, executable: '/bin/sh' },
@@ -39,27 +47,31 @@ const CASES: readonly (readonly [string, Partial<Suspect>, string])[] = [
     { startedAt: 1_000_003, executable: '/bin/sh' },
     'foreign',
   ],
-  ['another start time, but binary and directory fit', {}, 'ours'],
-  ['the binary has its old name, postmaster', { executable: '/opt/postmaster' }, 'ours'],
+  ['the binary and the directory match, but not the start time', {}, 'ours'],
+  ['the directory matches and the binary has its old name, postmaster', { executable: '/opt/postmaster' }, 'ours'],
   ['the binary matches, but neither the directory nor the start time', { workingDirectory: '/other' }, 'foreign'],
-  ['the right binary in an unknown directory', { workingDirectory: null }, 'unsure'],
-  ['an unknown binary', { executable: null }, 'foreign'],
-  ['the agent itself, whatever its start time', { pid: 7, startedAt: 1_000_000 }, 'foreign'],
-  ["the agent's parent", { pid: 1, startedAt: 1_000_000 }, 'foreign'],
-  ['another child of the agent', { parent: 7, startedAt: 1_000_000 }, 'foreign'],
+  [
+    'the binary matches, the start time does not, and the directory cannot be read',
+    { workingDirectory: null },
+    'unsure',
+  ],
+  ['the directory matches, the start time does not, and the binary cannot be read', { executable: null }, 'foreign'],
+  ['it is the agent itself, although the start time matches', { pid: 7, startedAt: 1_000_000 }, 'foreign'],
+  ["it is the agent's parent, although the start time matches", { pid: 1, startedAt: 1_000_000 }, 'foreign'],
+  ['it is a child of the agent, although the start time matches', { parent: 7, startedAt: 1_000_000 }, 'foreign'],
 ]
 
 for (const [title, change, verdict] of CASES)
-  test(`postmaster.pid names a process that is ${verdict}: ${title}`, () => {
+  test(`the verdict on whether the process named in postmaster.pid is this member's postmaster is '${verdict}' if ${title}`, () => {
     assert.equal(judgePostmaster(FILE, { ...SUSPECT, ...change }, EXPECTED), verdict)
   })
 
-test('the lines of postmaster.pid are read in their order', () => {
+test('postmaster.pid is parsed into PID, data directory, start time, port, socket directory, listen address and status', () => {
   const text = '42\n/pgdata\n1000000\n5432\n/tmp\n*\n  12345678    98307\nready   \n'
   assert.deepEqual(parsePostmasterFile(text), FILE)
 })
 
-test('a single-user backend writes a negative PID, and an empty or zero PID names no process', () => {
+test('the negative PID of a single-user backend is parsed, and a postmaster.pid with an empty or zero PID is parsed as null', () => {
   assert.equal(parsePostmasterFile('-42\n/pgdata\n')?.pid, -42)
   for (const text of ['', '0\n', 'x\n', '\n42\n']) assert.equal(parsePostmasterFile(text), null)
 })

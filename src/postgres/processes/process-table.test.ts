@@ -14,7 +14,7 @@ import {
 
 const FIELDS = 'S 1 10 10 0 -1 4194560 1 2 3 4 5 6 7 8 20 0 1 0 123456 1 2 3'
 
-test('the start time is read behind a name with blanks and parentheses', () => {
+test('/proc/PID/stat is parsed correctly although the process name contains blanks and parentheses', () => {
   assert.deepEqual(parseStat(`42 (a b) c) ${FIELDS}`), {
     pid: 42,
     parent: 1,
@@ -24,7 +24,7 @@ test('the start time is read behind a name with blanks and parentheses', () => {
   })
 })
 
-test('text that is not a stat line is no process', () => {
+test('a truncated or malformed /proc/PID/stat is parsed as null', () => {
   for (const text of ['', '42', '42 (x', '42 (x) S', 'x (y) S 1']) assert.equal(parseStat(text), null)
 })
 

@@ -47,7 +47,7 @@ test('a watched process that is gone, or whose PID another process has, is not a
   assert.equal(kept(), 0)
 })
 
-test('the process table is asked if the stat file cannot be opened', () => {
+test('a living process still counts as alive if its stat file cannot be kept open, because an ordinary lookup is used instead', () => {
   const own = processStat(process.pid)
   assert.ok(own)
   assert.ok(new WatchedProcess(own, '/nowhere').isAlive())

@@ -25,10 +25,10 @@ const USERS = [
 ]
 
 for (const title of AUXILIARY)
-  test(`1.7 '${title}' is no user backend`, () => {
+  test(`1.7 a process with the title '${title}' is not taken for a client backend`, () => {
     assert.equal(isUserBackend(title), false)
   })
 for (const title of USERS)
-  test(`1.7 '${title}' is a user backend`, () => {
+  test(`1.7 a process with the title '${title}' is recognized as a client backend`, () => {
     assert.equal(isUserBackend(title), true)
   })

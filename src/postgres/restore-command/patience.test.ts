@@ -15,7 +15,10 @@ const HANGS: RestoreSample = {
 
 type Changes = Partial<RestoreSample> | ((ms: number) => Partial<RestoreSample>)
 
-/** @returns after how long, within ten minutes, the standby begins or ends skipping the archive, and the state at that moment */
+/**
+ * Feeds a sample of a hanging `restore_command`, modified by `changes`, every 100 ms until the standby begins or ends skipping the archive.
+ * @returns the time that this took (`null`: more than ten minutes), and the state at that moment
+ */
 function nextTurn(from: Patience, changes: Changes): readonly [ms: number | null, Patience] {
   let state = from
   for (let ms = 100; ms <= 600_000; ms += 100) {
@@ -28,7 +31,7 @@ function nextTurn(from: Patience, changes: Changes): readonly [ms: number | null
 const skipsAfter = (changes: Changes): number | null => nextTurn(FULL_PATIENCE, changes)[0]
 const [, SKIPPING] = nextTurn(FULL_PATIENCE, {})
 
-test('the time that a hanging command gets depends on what the archive is needed for', () => {
+test('a hanging restore_command makes the standby skip the archive after the timeout, after ten times as long if it lacks WAL, and never if the archive is its only source', () => {
   assert.equal(skipsAfter({}), 3000)
   assert.equal(skipsAfter({ need: 'beside a leader' }), 3000)
   assert.equal(skipsAfter({ need: 'missing WAL' }), 30_000)
@@ -36,7 +39,7 @@ test('the time that a hanging command gets depends on what the archive is needed
   assert.equal(skipsAfter({ timeoutMs: 0 }), null)
 })
 
-test('the durations of restore_command calls that fail slowly add up, unless the calls pause or WAL arrives', () => {
+test('the durations of slowly failing restore_command calls add up towards the timeout, unless there are long gaps between them or one delivers WAL', () => {
   assert.equal(
     skipsAfter((ms) => ({ isCalling: ms % 1000 !== 0 })),
     3300,
@@ -51,14 +54,14 @@ test('the durations of restore_command calls that fail slowly add up, unless the
   )
 })
 
-test('the skipping of the archive ends, but not during a promotion or the replay of local WAL', () => {
+test('a standby stops skipping the archive after a fixed time, but not during a promotion or while it replays local WAL', () => {
   assert.equal(nextTurn(SKIPPING, {})[0], SKIP_MS)
   assert.equal(nextTurn(SKIPPING, { hasReplayed: true, isStreaming: true })[0], SKIP_MS)
   assert.equal(nextTurn(SKIPPING, { hasReplayed: true })[0], null)
   assert.equal(nextTurn(SKIPPING, { isPromoting: true })[0], null)
 })
 
-test('the skipping of the archive ends at once when the archive may have commits that the member lacks', () => {
+test('a standby stops skipping the archive at once when the archive may have commits that the standby lacks', () => {
   assert.equal(nextTurn(SKIPPING, { need: 'missing WAL', isPromoting: true })[0], 100)
   assert.equal(nextTurn(SKIPPING, { need: 'only source' })[0], 100)
 })

@@ -22,7 +22,7 @@ const SMALL: MemberChanges = {
 }
 let archive: string
 let first: TestMember
-/** These members are stopped on timeline 1. The archive has timeline 3 with the table `later`, and they could reach it. */
+/** These members are stopped on timeline 1, before the fork. So they could replay timeline 3 from the archive, which creates the table `later`. */
 const behind: TestMember[] = []
 
 before(async () => {
@@ -65,7 +65,7 @@ function watch(t: TestContext, member: TestMember, timelines: () => ClusterTimel
 const hasLater = async (member: TestMember): Promise<boolean> =>
   (await member.ask(`SELECT to_regclass('public.later')::text`)) !== null
 
-test('a member that returns stays on the timeline that its DCS has, although the archive has a later one that it could replay', async (t) => {
+test('a restarted member stays on the timeline that the DCS records, although the archive has a later one that it could replay', async (t) => {
   const member = behind[0] ?? assert.fail()
   watch(t, member, () => on(1, false))
   assert.equal(await member.lifecycle.follow(ALONE, never), 'running')
@@ -89,7 +89,7 @@ test('a DCS that was restored from an older snapshot does not keep a member from
   await until(async () => (await limit()) === '3\n', 'the next primary limits the timelines again', 30_000)
 })
 
-test('the timeline limit holds for the running standby of an earlier agent, and not for its snapshot that is started by hand', async () => {
+test('the timeline limit keeps an adopted standby from fetching later timelines, but does not apply to a snapshot of it that is started by hand', async () => {
   const member = behind[2] ?? assert.fail()
   const env = { ...process.env, PATH: `${await postgresBinDir()}:${process.env['PATH']}`, PGDATA: member.dataDir }
   const shell = (line: string): Promise<unknown> => promisify(execFile)('sh', ['-ec', line], { cwd: member.root, env })

@@ -35,7 +35,7 @@ test('the wrapper changes neither what a command does nor an exit code of up to 
     }
 })
 
-test('a command is wrapped once and can be read back, unless an old server would cut it off', () => {
+test('a restore_command is never wrapped twice and can be unwrapped, and a long one is not wrapped for an old server that would truncate it', () => {
   for (const command of COMMANDS) {
     const line = wrapped(command, 120000)
     assert.deepEqual([line === command, unwrapped(line), wrapped(line, 120000)], [false, command, line])
@@ -44,7 +44,7 @@ test('a command is wrapped once and can be read back, unless an old server would
   assert.deepEqual([wrapped(long, 120000) === long, wrapped(long, 140000) === long], [true, false])
 })
 
-test('a running restore_command is named by its program and can be ended with exit code 1, as do later ones while the archive is skipped', async () => {
+test('the agent finds the program of a running restore_command and can end it with exit code 1; while the archive is skipped, later calls exit with 1 at once', async () => {
   const self = processStat(process.pid)
   assert.ok(self)
   const skipFile = join(cwd, `${SKIP_FILE}${process.pid}`)
@@ -66,7 +66,7 @@ test('a running restore_command is named by its program and can be ended with ex
   }
 })
 
-test('a command that would end the server is repeated, and never taken for the end of the archive', () => {
+test('the wrapper repeats a restore_command that exits with 127, which would otherwise end the server, and does not report the end of the archive', () => {
   for (const shell of SHELLS) {
     const line = wrapped('[ -e tried ] && rm tried && exit 0; : > tried; no-such-program 2>/dev/null', 150000)
     const { status, stderr } = spawnSync(shell, ['-c', line], { cwd, encoding: 'utf8' })
@@ -106,7 +106,7 @@ test('the wrapper of release 5.2 is recognized, and replaced by the current one'
   assert.equal(wrapped(line, 150000), wrapped('true', 150000))
 })
 
-test('a file that makes the wrapper skip the archive, copied with a snapshot, does not end a PITR that gets the same process ID', () => {
+test('a PITR from a snapshot still reads the archive, although the snapshot contains the file that tells a server with the same PID to skip it', () => {
   for (const shell of SHELLS) {
     const data = mkdtempSync(join(cwd, 'data-'))
     for (const name of ['recovery.signal', `${SKIP_FILE}${process.pid}`]) writeFileSync(join(data, name), '')

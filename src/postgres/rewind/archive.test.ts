@@ -41,7 +41,7 @@ test('archive_command runs in the data directory, as under PostgreSQL', async (t
   assert.deepEqual(await readySegments(wal), [])
 })
 
-test('no segment is offered to the archive after an older one was refused', async (t) => {
+test('once archive_command fails for a segment, no newer segment is archived', async (t) => {
   const { context, wal, archive } = await waiting(t, `test %f != ${SEGMENT} && cp %p ${ARCHIVED}`)
   const [older, newer] = ['000000010000000000000002', '000000010000000000000004']
   for (const name of [newer, older]) {
@@ -52,7 +52,7 @@ test('no segment is offered to the archive after an older one was refused', asyn
   assert.deepEqual([await readdir(archive), await readySegments(wal)], [[older], [SEGMENT, newer]])
 })
 
-test('a segment that a standby recycles while archive_command reads it is archived as it was', async (t) => {
+test('a segment that a standby recycles while archive_command reads it is archived with its original content', async (t) => {
   const recycle = `mv pg_wal/%f pg_wal/next && printf new 1<>pg_wal/next`
   const command = `exec 3<%p && ${recycle} && cat <&3 >${ARCHIVED}`
   const { context, root, archive, scratch } = await waiting(t, command)

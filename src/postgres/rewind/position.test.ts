@@ -46,36 +46,36 @@ const RECORD =
 
 const ENDS: readonly (readonly [string, string, string, string])[] = [
   [
-    '15',
+    'read from the output of pg_waldump 15',
     RECORD,
     'pg_waldump: error: error in WAL record at 0/5000028: invalid record length at 0/50000A0: wanted 24, got 0\n',
     '0/50000A0',
   ],
   [
-    '16',
+    'read from the output of pg_waldump 16',
     RECORD,
     'pg_waldump: error: error in WAL record at 0/5000028: invalid record length at 0/50000A0: expected at least 24, got 0\n',
     '0/50000A0',
   ],
   [
-    '19',
+    'read from the output of pg_waldump 19',
     RECORD,
     'pg_waldump: error: error in WAL record at 0/05000028: invalid record length at 0/050000A0: expected\n',
     '0/50000A0',
   ],
-  ['unknown if another record follows', RECORD + RECORD, '', '0/0'],
+  ['unknown if pg_waldump shows another record after it', RECORD + RECORD, '', '0/0'],
   [
-    'unknown if the error is about another record',
+    'unknown if the error of pg_waldump is about another record',
     RECORD,
     'error in WAL record at 0/5000029: invalid record length at 0/50000A0: wanted',
     '0/0',
   ],
-  ['unknown after another kind of error', RECORD, 'pg_waldump: error: could not find file', '0/0'],
-  ['unknown without any output', '', '', '0/0'],
+  ['unknown if pg_waldump cannot find its file', RECORD, 'pg_waldump: error: could not find file', '0/0'],
+  ['unknown if pg_waldump prints nothing', '', '', '0/0'],
 ]
 
 for (const [name, stdout, stderr, expected] of ENDS)
-  test(`the end of the shutdown checkpoint is read from pg_waldump: ${name}`, async () => {
+  test(`the end LSN of the shutdown checkpoint is ${name}`, async () => {
     const tool = async (_name: string, _args: readonly string[], { onOutputLine }: RunOptions) => {
       for (const line of stdout.split('\n')) onOutputLine?.(line)
       return { stderr }
@@ -87,14 +87,14 @@ for (const [name, stdout, stderr, expected] of ENDS)
     assert.equal(end, expected === '0/0' ? ZERO_LSN : at(expected))
   })
 
-test('6.5 the segment that pg_rewind misses is read from its complaint', () => {
+test('6.5 the name of a missing WAL segment is parsed from the error message of pg_rewind', () => {
   const segment = '00000001000000000000001F'
   const stderr = `pg_rewind: error: could not open file "/pgdata/pg_wal/${segment}": No such file or directory\n`
   assert.equal(missingSegment({ stderr }), segment)
   assert.equal(missingSegment({ stderr: 'could not open file "/pgdata/base/1": x' }), null)
 })
 
-test('6.4 archive and restore commands are filled in', () => {
+test('6.4 %p, %f, %r and %% are substituted in archive and restore commands, and an unknown placeholder stays', () => {
   assert.equal(
     substituted('cp %p /a/%f %r %% %x', '/d/pg_wal', '000000010000000000000003'),
     'cp /d/pg_wal/000000010000000000000003 /a/000000010000000000000003 000000010000000000000001 % %x',

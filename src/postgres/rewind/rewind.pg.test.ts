@@ -28,7 +28,7 @@ after(async () => {
   await rm(scripts, { recursive: true, force: true })
 })
 
-/** Two primaries that had one history: the first is stopped, the second goes on. */
+/** Creates two primaries that have diverged: `old` has the table `lost` and is stopped, and `current` has the table `kept` and runs. */
 async function diverged(): Promise<{ readonly old: TestMember; readonly current: TestMember }> {
   const old = await herd.primary('node-1')
   const current = await herd.replicaOf(old, 'node-2')
@@ -40,7 +40,7 @@ async function diverged(): Promise<{ readonly old: TestMember; readonly current:
   return { old, current }
 }
 
-/** Puts a script in the place of pg_rewind; `$DATA` is the data directory, `real` the real one. */
+/** Replaces pg_rewind with a shell script. In `body`, `$DATA` is the data directory, and the function `real` runs the real pg_rewind. */
 async function replaceTool(member: TestMember, body: string): Promise<void> {
   const binDir = await postgresBinDir()
   const path = join(scripts, `pg_rewind-${member.port}`)
@@ -83,7 +83,7 @@ test('6.1, 6.4 and 6.5 a diverged primary is rewound and follows; the marker of 
   assert.doesNotMatch(old.log.lines.join('\n'), /password=/)
 })
 
-test('a source without an agent needs a checkpoint on its new timeline, which only a superuser requests', async () => {
+test('a rewind from a remote source is postponed until that source has a checkpoint on its new timeline, which the agent requests only if the rewind user is a superuser', async () => {
   const old = await herd.primary('node-1')
   const current = await herd.replicaOf(old, 'node-2')
   const standbyCluster = { host: '127.0.0.1', port: String(current.port) }
@@ -148,7 +148,7 @@ test('a rewound server keeps its WAL from the redo point on, although the source
   await old.ask('CREATE TABLE public.lost (i int)')
   await old.lifecycle.stop({ mode: 'immediate', checkpoint: false, limitMs: null }, never)
   assert.equal(await old.recovery.recoverAlone(never), 'done')
-  // The slot holds the WAL from the fork on, as that of a former primary does.
+  // This slot retains the WAL from the fork on, like the slot that a new primary keeps for the former one.
   await current.sql.checkpoint(never)
   await current.ask("SELECT pg_create_physical_replication_slot('node_1', true)")
   await current.ask('CREATE TABLE public.kept (i int)')
@@ -161,7 +161,7 @@ test('a rewound server keeps its WAL from the redo point on, although the source
   await hasNewHistory(old)
 })
 
-test('the WAL that a rewound server lacks blocks its start, and the WAL that a stopped standby lacks does not', async () => {
+test('WAL that the leader has already removed keeps a rewound server from starting, but not a cleanly stopped standby', async () => {
   const settings = {
     parameters: { wal_keep_size: '16MB', wal_keep_segments: 16 },
     bootstrap: { initdb: [{ locale: 'C' }, { 'wal-segsize': '1' }, 'no-sync'] },
@@ -291,7 +291,7 @@ test('a source that refuses the login of the rewind user is reported with the na
   }
 })
 
-test('11 a server that is silent or refuses the query for its role does not count as stopped', async () => {
+test('11 a server that does not answer the query for its role, or refuses the login, has the role unknown and does not count as stopped', async () => {
   const first = await herd.primary('node-1')
   const second = await herd.replicaOf(first, 'node-2')
   const ask = (limitMs: number) => second.recovery.roleOf(first.upstream, AbortSignal.timeout(limitMs))
@@ -312,7 +312,7 @@ test('11 a server that is silent or refuses the query for its role does not coun
   assert.equal(await ask(3000), 'not-running')
 })
 
-test('after a pause a standby is recognized as a standby, even by a rewind user without grants', async () => {
+test("the check of another member's role after a pause recognizes a standby, even if the rewind user has no grants", async () => {
   const first = await herd.primary('node-1')
   await first.ask("CREATE ROLE ungranted LOGIN PASSWORD 'secret'")
   const second = await herd.replicaOf(first, 'node-2')
@@ -321,14 +321,14 @@ test('after a pause a standby is recognized as a standby, even by a rewind user 
   assert.equal(await first.recovery.roleAfterPause(second.upstream, never), 'standby')
 })
 
-test('6.5 an idle source is made to write WAL past the point that the rewound server has to reach', async () => {
+test('6.5 after a rewind, an idle source is made to write WAL past the minimum recovery point of the rewound server', async () => {
   const { old, current } = await diverged()
   assert.deepEqual(await old.recovery.rewind(current.upstream, never), { kind: 'done' }, old.log.lines.join('\n'))
   const end = (await old.dataDirectory.controlData(never))?.items['Minimum recovery ending location']
   await until(async () => (await current.ask(`SELECT pg_current_wal_flush_lsn() > '${end}'`)) === true, 'it has')
 })
 
-test('6.5 pg_rewind that fails before it writes leaves everything as it was', async () => {
+test('6.5 a pg_rewind that fails before it writes anything leaves the data directory as it was', async () => {
   const { old, current } = await diverged()
   await replaceTool(old, 'echo "pg_rewind: error: I do not like this" >&2; exit 1')
   const outcome = await old.recovery.rewind(current.upstream, never)
@@ -340,7 +340,7 @@ test('6.5 pg_rewind that fails before it writes leaves everything as it was', as
   assert.deepEqual(await old.recovery.rewind(current.upstream, never), { kind: 'done' })
 })
 
-test('6.5 a source that refuses pg_rewind or freezes only postpones the rewind, and a read-only default does not', async () => {
+test('6.5 a rewind is postponed if its source refuses the login or freezes, and succeeds although the rewind user is read-only by default', async () => {
   const { old, current } = await diverged()
   await current.ask('ALTER ROLE rewinder SET default_transaction_read_only = on')
   const rewind = async () => JSON.stringify(await old.recovery.rewind(current.upstream, AbortSignal.timeout(90_000)))
@@ -360,7 +360,7 @@ test('6.5 a source that refuses pg_rewind or freezes only postpones the rewind, 
   assert.match(await rewind(), /"done"/)
 })
 
-test('pg_rewind from a frozen source is ended before the ttl, once another member leads', async () => {
+test('a pg_rewind whose source is frozen is ended without waiting for the ttl if another member has become the primary', async () => {
   const { old, current } = await diverged()
   const pid = readPostmasterFile(current.dataDir)?.pid ?? assert.fail('no postmaster')
   const members = [{ name: 'node-3', data: { role: 'primary' } }]
@@ -393,7 +393,7 @@ test('pg_rewind that is ended while it restores a segment leaves no part of it',
   assert.ok(!(await exists(part)))
 })
 
-test('6.5 pg_rewind that fails after it has begun to write leaves nothing that could be started', async () => {
+test('6.5 if pg_rewind fails after it has begun to write, the data directory is renamed to .failed, and a new copy can be made', async () => {
   const { old, current } = await diverged()
   await replaceTool(old, 'for f in $DATA/base/*/pg_filenode.map; do printf x >> $f; done; exit 1')
   const outcome = await old.recovery.rewind(current.upstream, never)
@@ -406,7 +406,7 @@ test('6.5 pg_rewind that fails after it has begun to write leaves nothing that c
   await hasNewHistory(old)
 })
 
-test('6.5 an agent killed in the middle: the next one does not start the half rewound server, but rewinds it again', async () => {
+test('6.5 after pg_rewind is interrupted, the half-rewound server is not started, and a second rewind repairs it', async () => {
   const { old, current } = await diverged()
   await replaceTool(old, 'touch $DATA/base/1/pg_filenode.map; echo begun > $DATA/begun; sleep 30')
   const killed = new AbortController()
@@ -451,7 +451,7 @@ test('half-rewound data are moved aside if a second pg_rewind reports "no rewind
   assert.deepEqual([await exists(old.dataDir), await exists(`${old.dataDir}.failed`)], [false, true])
 })
 
-test('6.4 and 6.5 finished segments are archived first, and WAL that is gone comes back from the archive', async () => {
+test('6.4 and 6.5 completed segments are archived before a rewind, and a segment that pg_rewind needs but pg_wal lacks is restored from the archive', async () => {
   const archive = await mkdtemp('/tmp/mt-archive-')
   const parameters = { archive_mode: 'on', archive_command: 'false', restore_command: `cp ${archive}/%f "%p"` }
   try {
@@ -482,7 +482,7 @@ test('6.4 and 6.5 finished segments are archived first, and WAL that is gone com
   }
 })
 
-test('6.5 data whose pg_rewind gave no exit status never start, even if its last files are there and the directory cannot be renamed', async () => {
+test('6.5 data whose marker shows no end of pg_rewind never start, even if the rewind looks complete and the directory cannot be moved aside', async () => {
   const { old, current } = await diverged()
   assert.deepEqual(await old.recovery.rewind(current.upstream, never), { kind: 'done' })
   const note = join(old.dataDir, 'matriarch.unfinished')

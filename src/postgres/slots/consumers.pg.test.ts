@@ -21,7 +21,10 @@ before(async () => {
 })
 after(() => herd.removeAll())
 
-/** What a leader's cycle does about slots. `ttlMs` is also how long an unmanaged slot may be unused. */
+/**
+ * Runs the slot management of `count` leader cycles, with `document` as the dynamic configuration. `ttlMs` is also how long an unmanaged slot may
+ * be unused.
+ */
 async function cycles(count: number, document: JsonObject, { ttlMs = 600_000, isDcsWritable = true } = {}) {
   const settings = { ...clusterSettings({ member_slots_ttl: 0, ...document }, DEFAULT_TIMING), ttlMs }
   for (let i = 0; i < count; i++) {
@@ -46,7 +49,7 @@ function acknowledging(name: string): JsonObject {
   return { acknowledged_slot_gaps: { [name]: printLsn(record.lsn) } }
 }
 
-test("a consumer's own slot is kept with a warning, and dropped only once its slot gap is recorded in the DCS", async () => {
+test('an unconfigured logical slot is kept with a warning, and is dropped after the ttl without a consumer, but only once its slot gap is recorded in the DCS', async () => {
   await create('debezium')
   await cycles(3, {})
   assert.equal(await has('debezium'), true)

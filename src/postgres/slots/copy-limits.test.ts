@@ -15,7 +15,7 @@ test('a slot is copied only if the standby has, or can fetch, the WAL from its r
   assert.deepEqual(walFilesIn(files, { from: 0x103ffffff, to: 0x104000000 }, 0x1000000), ['000000010000000100000003'])
 })
 
-test('the pause between copies of a slot doubles until a copy stays usable', () => {
+test('the pause between attempts to copy a logical slot doubles, and is reset once a copy has stayed usable', () => {
   const pauses = new CopyPauses()
   const second = (count: number): Instant => (count * 1000) as Instant
   const pausedAt = (...counts: readonly number[]) => counts.map((count) => pauses.isPaused('l', second(count)))

@@ -32,7 +32,10 @@ interface Given {
   readonly inRecovery?: boolean
 }
 
-/** The slot's next record on a primary whose timeline, 2 unless given, began at position 100. Each record goes through its stored form. */
+/**
+ * Computes the new DCS record of the slot `l` from the record `before` and the server's `slot`. The server was promoted at LSN 100, to timeline 2
+ * unless `given` names another. Also checks that the record survives printing and parsing.
+ */
 function next(before: SlotRecord | undefined, slot: SlotFact | null, given: Given = {}): SlotRecord | undefined {
   const records = slotRecords({
     name: 'a',
@@ -53,7 +56,7 @@ function next(before: SlotRecord | undefined, slot: SlotFact | null, given: Give
 
 const acknowledging = (l: string): Given => ({ dynamic: { acknowledged_slot_gaps: { l } } })
 
-test('permanent logical slots and failover slots are recorded, others are not', () => {
+test('the DCS gets a record of each permanent logical slot and each failover slot, and of no other slot', () => {
   const unnamed = { dynamic: { slots: {} } }
   assert.equal(next(undefined, at(90))?.lsn, 90)
   assert.equal(next(undefined, at(90, { failover: true }), unnamed)?.failover, true)
@@ -61,7 +64,7 @@ test('permanent logical slots and failover slots are recorded, others are not', 
   assert.deepEqual(next(BEFORE, null, { inRecovery: true }), BEFORE)
 })
 
-test('a promotion without the slot opens a slot gap, and so does dropping a slot that is still configured', () => {
+test('a slot gap is recorded if a standby is promoted without the slot, or if a slot that is still configured is dropped', () => {
   assert.deepEqual(next(BEFORE, null)?.gap, { cause: 'missing', at: 100 })
   assert.equal(next({ ...BEFORE, failover: true }, null, { dynamic: { slots: {} } })?.gap?.cause, 'missing')
   assert.deepEqual(next(BEFORE, null, { timeline: 1 })?.gap, { cause: 'dropped', at: 500 })
@@ -69,13 +72,13 @@ test('a promotion without the slot opens a slot gap, and so does dropping a slot
   assert.equal(next({ ...BEFORE, failover: true }, null, { timeline: 1, dynamic: { slots: {} } }), undefined)
 })
 
-test('a slot that its consumer created after the promotion does not hide the gap', () => {
+test('a slot that the promoted standby lacked gets a slot gap, even if its consumer has created it again since the promotion', () => {
   assert.equal(next(BEFORE, at(300), { had: {} })?.gap?.cause, 'missing')
   assert.equal(next(BEFORE, at(300), { had: { l: 'ready' } })?.gap, undefined, 'a copy that was read at once')
   assert.equal(next(next(BEFORE, null), at(300))?.gap?.cause, 'missing')
 })
 
-test('a consumer that was ahead of the promoted standby has a gap, which no promotion closes', () => {
+test('a slot gets a gap if its consumer was ahead of the promoted standby, and a later promotion does not close that gap', () => {
   const ahead = next({ ...BEFORE, lsn: lsn(101) }, at(90))
   assert.equal(ahead?.gap?.cause, 'ahead')
   assert.equal(next(ahead, at(90), { timeline: 3, had: { l: 'ready' } })?.gap?.cause, 'ahead')

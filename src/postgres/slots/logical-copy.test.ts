@@ -31,7 +31,7 @@ test('a copied slot completely replaces the existing one, and gets the permissio
 
 const LEADER = { name: 'b', data: { connUrl: 'postgres://b:5432/postgres' } } as Member
 
-/** A leader that answers with these rows. */
+/** Fakes a leader that answers every query with these rows; `null`: it is unreachable. */
 function asking(rows: readonly SqlRow[] | null) {
   const log: string[] = []
   const asked: string[] = []

@@ -92,7 +92,7 @@ test('7.4 the leader keeps a slot for each member, drops unwanted ones, and then
   asked.mock.restore()
 })
 
-test('7.4 a slot in use is left alone and complained about once', async () => {
+test('7.4 an unwanted slot that is in use is not dropped, and that is logged once', async () => {
   const active = `SELECT active FROM pg_replication_slots WHERE slot_name = 'node_2'`
   await until(async () => (await first.ask(active)) === true, 'it streams')
   const of = view([seen(first, 'primary'), absent('node-3')])
@@ -104,7 +104,7 @@ test('7.4 a slot in use is left alone and complained about once', async () => {
   assert.deepEqual(said, ["ERROR Slot 'node_2' should be dropped, but stays while a client is connected to it"])
 })
 
-test('7.4 in pause nothing unknown is dropped, and ignored slots never are', async () => {
+test('7.4 an unknown slot is not dropped during a pause or while ignore_slots matches it, and is dropped otherwise', async () => {
   await first.ask(`SELECT pg_create_physical_replication_slot('mine', true)`)
   const of = view([seen(first, 'primary'), seen(second, 'replica'), absent('node-3')])
   await sync(first, of, { pause: true })
@@ -115,7 +115,7 @@ test('7.4 in pause nothing unknown is dropped, and ignored slots never are', asy
   assert.equal(await names(first), 'node_2,node_3')
 })
 
-test('7.4 a replica keeps the slots of its peers and advances them by what the leader publishes', async () => {
+test('7.4 a replica keeps slots for the other members, and advances them to the positions that the leader publishes', async () => {
   await first.ask('CREATE TABLE public.t (i int)')
   const members = [seen(first, 'primary'), seen(second, 'replica'), absent('node-3')]
   await sync(second, view(members))

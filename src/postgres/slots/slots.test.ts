@@ -65,7 +65,7 @@ const names = (given: Given = {}) => Object.keys(wanted(given))
 const OFF = { member_slots_ttl: 0 }
 const tagged = (tags: JsonObject) => ({ tags })
 
-test('7.3 every node keeps a slot for every other member, and knows whether it should be active', () => {
+test('7.3 every member keeps a slot for every other member, and expects it to be active only if that member streams from it', () => {
   const flags = (given: Given) =>
     Object.values(wanted(given)).map((slot) => [slot.name, slot.kind === 'physical' && slot.expectedActive])
   assert.deepEqual(flags({}), [
@@ -89,7 +89,7 @@ test('7.3 every node keeps a slot for every other member, and knows whether it s
   assert.deepEqual(flags({ members: lost }), [['node_3', true]])
 })
 
-test('7.3 if slots are not retained for absent members, a node has only the slots that are used here', () => {
+test('7.3 if slots are not retained for absent members, a member keeps slots only for the members that stream from it', () => {
   assert.deepEqual(names({ dynamic: OFF }), ['node_2', 'node_3'])
   assert.deepEqual(names({ me: 'node-2', dynamic: OFF }), [])
   const members = {
@@ -100,12 +100,12 @@ test('7.3 if slots are not retained for absent members, a node has only the slot
   assert.deepEqual(names({ me: 'node-2', members, dynamic: OFF }), ['node_3'], 'not for the leader')
 })
 
-test('7.3 no slots for nostream members, nor at all without use_slots', () => {
+test('7.3 a member with the tag nostream gets no slot, and with use_slots off no member gets one', () => {
   assert.deepEqual(names({ members: { 'node-1': {}, 'node-2': tagged({ nostream: true }) } }), [])
   assert.deepEqual(names({ dynamic: { postgresql: { use_slots: false } } }), [])
 })
 
-test('7.3 a nofailover node keeps only the slots of those who replicate from it', () => {
+test('7.3 a member with the tag nofailover keeps slots only for the members that stream from it', () => {
   const members = {
     'node-1': {},
     'node-2': tagged({ nofailover: true }),
@@ -116,7 +116,7 @@ test('7.3 a nofailover node keeps only the slots of those who replicate from it'
   assert.deepEqual(names(given), ['node_3'])
 })
 
-test('7.3 the position of a member comes from the leader, and also from the member if it cascades or the leader is old', () => {
+test("7.3 a member's slot is advanced to the position that the leader publishes, or to the member's own later position if that member cascades or the leader's agent is older than version 4", () => {
   const lsn = (given: Given) => wanted({ me: 'node-2', published: { node_3: 100 }, ...given })['node_3']?.lsn
   const third = { xlog_location: 200 }
   assert.equal(lsn({ members: { 'node-1': {}, 'node-2': {}, 'node-3': third } }), 100)
@@ -128,13 +128,13 @@ test('7.3 the position of a member comes from the leader, and also from the memb
   assert.equal(lsn({ published: {} }), null)
 })
 
-test('7.3 a node keeps the slots of absent members without a position, and never its own', () => {
+test('7.3 the slot of an absent member is retained but has no position to advance to, and no member retains a slot for itself', () => {
   const slots = wanted({ retained: ['node_1', 'node_2', 'node_9'] })
   assert.deepEqual(Object.keys(slots), ['node_2', 'node_3', 'node_9'])
   assert.deepEqual(slots['node_9'], { kind: 'physical', name: 'node_9', expectedActive: null, lsn: null })
 })
 
-test('7.1 two members with one slot name are an error, and have one slot', () => {
+test('7.1 two members whose names give the same slot name are reported as an error, and that slot is kept once', () => {
   const found = wantedSlots(situation({ members: { 'node-1': {}, 'a-b': {}, 'a.b': {} } }))
   assert.deepEqual([...found.slots.keys()], ['a_b'])
   assert.deepEqual(found.errors, [
@@ -144,7 +144,7 @@ test('7.1 two members with one slot name are an error, and have one slot', () =>
 
 const LOGICAL = { database: 'd', plugin: 'p' }
 
-test('7.3 permanent slots: any empty value or a plain mapping is physical, database and plugin make it logical', () => {
+test('7.3 an entry in slots is a logical slot if it has database and plugin, a physical slot if it is empty or a plain mapping, and is ignored with an error if it is invalid', () => {
   const slots = {
     a: 0,
     b: null,
@@ -168,7 +168,7 @@ test('7.3 permanent slots: any empty value or a plain mapping is physical, datab
   ])
 })
 
-test('7.3 a permanent slot with the name of a member, or of this node, counts as the slot of that member', () => {
+test('7.3 a permanent slot with the name of a member counts as the slot of that member, so the member itself does not keep it', () => {
   const dynamic = { slots: { node_1: 0, node_2: 0, node_3: LOGICAL } }
   const found = wantedSlots(situation({ dynamic }))
   assert.deepEqual([...found.slots.keys()], ['node_2', 'node_3'])
@@ -190,7 +190,7 @@ test('7.3 a standby cluster has only physical permanent slots, and each kind of 
   ])
 })
 
-test('7.3 a node to which nothing streams gets no logical slots', () => {
+test('7.3 a replica whose replicatefrom chain ends at a nostream member, or forms a circle, gets no logical slots', () => {
   const dynamic = { slots: { l: LOGICAL, a: 0 } }
   const chain = { 'node-1': {}, 'node-2': tagged({ replicatefrom: 'node-3' }), 'node-3': tagged({ nostream: true }) }
   assert.deepEqual(names({ me: 'node-2', members: chain, dynamic }), ['node_1', 'a'])
@@ -202,7 +202,7 @@ test('7.3 a node to which nothing streams gets no logical slots', () => {
   assert.deepEqual(names({ me: 'node-2', members: circle, dynamic }), ['node_1', 'node_3', 'a'])
 })
 
-test('the slot on the primary that retains the catalog rows of a cascading replica is that of the top of its chain', () => {
+test('the catalog rows of a cascading replica are retained by the slot of that member of its chain which streams directly from the primary', () => {
   const members = {
     'node-1': {},
     'node-2': tagged({ replicatefrom: 'node-3' }),
@@ -285,11 +285,11 @@ function plan(slots: readonly SlotFact[], given: Given = {}, seen: Partial<Obser
 
 const TWO = { 'node-1': {}, 'node-2': {} }
 
-test('7.4 nothing is done where the wanted slots exist', () => {
+test('7.4 no step is planned if exactly the wanted slots exist', () => {
   assert.deepEqual(plan([fact('node_2', { active: true }), fact('node_3')]), [])
 })
 
-test('7.4 missing slots are made, unknown ones dropped, those in use are left', () => {
+test('7.4 missing slots are created, and unknown slots are dropped unless they are in use', () => {
   assert.deepEqual(plan([fact('a'), fact('b', { active: true })], { members: TWO }), [
     'drop a',
     'leave-active b',
@@ -297,7 +297,7 @@ test('7.4 missing slots are made, unknown ones dropped, those in use are left', 
   ])
 })
 
-test('on a view that may be partial or outdated no slot is dropped or recreated, and missing ones are still created', () => {
+test('while the DCS state may be partial or outdated, no slot is dropped or recreated, but missing slots are still created', () => {
   const members = { 'node-1': {}, 'node-2': {}, 'node-3': tagged({ replicatefrom: 'node-2' }) }
   const slots = [fact('absent'), logical('removed'), fact('node_3', { xmin: '7' })]
   const given = { members, recorded: ['removed'] }
@@ -306,7 +306,7 @@ test('on a view that may be partial or outdated no slot is dropped or recreated,
   assert.deepEqual(plan(slots, { ...given, keepsAll: true }), ['create-physical node_2'])
 })
 
-test('a slot whose WAL is gone is replaced on any view, but the lost logical slot of a primary stays', () => {
+test('a slot whose WAL is gone is replaced even while the DCS state may be outdated, except for a logical slot on the primary', () => {
   const lost = { walStatus: 'lost' } as const
   const primary = { members: TWO, keepsAll: true, recorded: ['removed'] }
   assert.deepEqual(plan([fact('node_2', lost), logical('removed', lost)], primary), [
@@ -349,7 +349,7 @@ const MISSING = { cause: 'missing', at: 90 as Lsn } as const
 const PROMOTED = { 'node-1': { role: 'primary', timeline: 2, logical_slots: {} }, 'node-2': {} }
 const FORMER = { me: 'node-2', members: PROMOTED, version: 170000 }
 
-test('7.4 17+: a former primary keeps its failover slot and advances it, unless another slot needs the synchronization', () => {
+test('7.4 17+: a former primary keeps and advances its failover slot, but drops it if PostgreSQL has to synchronize another failover slot', () => {
   const own = [fact('node_1'), logical('l', { failover: true })]
   assert.deepEqual(plan(own, { ...FORMER, records: { l: record() } }), ['advance-logical l 80'])
   assert.deepEqual(plan(own, { ...FORMER, records: { l: record(), m: record() } }), ['drop l'])
@@ -358,7 +358,7 @@ test('7.4 17+: a former primary keeps its failover slot and advances it, unless 
   assert.deepEqual(plan(synced, { ...FORMER, records: { l: record(), m: record() } }), [])
 })
 
-test('7.4 17+: a failover slot is not dropped while it may be the last copy', () => {
+test('7.4 17+: a former primary does not drop its failover slot while the new primary may lack that slot', () => {
   const own = [fact('node_1'), logical('l', { failover: true })]
   assert.deepEqual(plan(own, FORMER), [], 'the primary has never heard of it')
   assert.deepEqual(plan(own, { ...FORMER, records: { l: record({ gap: MISSING }), m: record() } }), [])
@@ -370,7 +370,7 @@ test('7.4 17+: a failover slot is not dropped while it may be the last copy', ()
   assert.deepEqual(plan(own, { ...patroni, published: { l: 80 } }), ['drop l'])
 })
 
-test('7.4 17+: PostgreSQL synchronizes failover slots only where it can neither fail nor drop the last copy', () => {
+test("7.4 17+: the agent holds back PostgreSQL's synchronization of failover slots wherever it could fail or drop the last copy of a slot", () => {
   const holds = (synced: boolean, records: SlotRecords, inRecovery = true): boolean =>
     holdsSynchronization({
       situation: situation({ ...FORMER, records }),
@@ -384,7 +384,7 @@ test('7.4 17+: PostgreSQL synchronizes failover slots only where it can neither 
   assert.equal(holds(true, { l: record({ timeline: timeline(1) }) }), true)
 })
 
-test('a logical slot with a gap is replaced only after the acknowledgement, and its copies are not advanced', () => {
+test('a logical slot with a gap is created anew only after the gap is acknowledged, and until then standbys neither copy nor advance it', () => {
   const dynamic = { slots: { l: LOGICAL } }
   const alone = { members: { 'node-1': {} }, dynamic }
   const records = { l: record({ failover: false, gap: MISSING }) }
@@ -409,14 +409,14 @@ test('neither a mistake in the configuration nor a tag makes a primary drop its 
   assert.deepEqual(plan([logical('l')], { members }), ['leave-unmanaged l'])
 })
 
-test('7.4 a slot whose WAL is lost is made anew', () => {
+test('7.4 a physical slot whose wal_status is lost is dropped and created again', () => {
   assert.deepEqual(plan([fact('node_2', { walStatus: 'lost' })], { members: TWO }), [
     'drop node_2',
     'create-physical node_2',
   ])
 })
 
-test('7.4 a slot of another kind is replaced, in pause too', () => {
+test('7.4 an unused slot whose type or plugin differs from the configured one is replaced, even in a pause', () => {
   const dynamic = { slots: { l: LOGICAL }, pause: true }
   const members = { 'node-1': {} }
   assert.deepEqual(plan([logical('l', { plugin: 'q' })], { members, dynamic }), ['drop l', 'create-logical l'])
@@ -424,7 +424,7 @@ test('7.4 a slot of another kind is replaced, in pause too', () => {
   assert.deepEqual(plan([fact('l', { active: true })], { members, dynamic }), ['leave-active l'])
 })
 
-test('7.4 unused slots advance to what the leader publishes, never beyond the local WAL and never back', () => {
+test('7.4 unused slots advance to the position that the leader publishes, but never beyond the local WAL and never backwards', () => {
   const at = (published: number, slot: SlotFact) =>
     plan([slot], { me: 'node-2', members: TWO, published: { node_1: published } })
   assert.deepEqual(at(80, fact('node_1')), ['advance-physical node_1 80'])
@@ -443,7 +443,7 @@ test('7.4 an unused slot is recreated if it holds back VACUUM or reserves no WAL
   assert.deepEqual(plan([fact('node_2', { xmin: '700' })], { members: TWO }), [], 'it will be used again')
 })
 
-test('logical slots of a standby are copied once, then advanced', () => {
+test('a standby copies a logical slot once the primary has published its position, and from then on only advances the copy', () => {
   const given = { me: 'node-2', members: TWO, dynamic: { slots: { l: LOGICAL } } }
   const known = fact('node_1')
   assert.deepEqual(plan([known], given), [], 'the primary has not made it')

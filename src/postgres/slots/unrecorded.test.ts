@@ -20,7 +20,7 @@ const ledBy = (name: string) => ({ last_leader: { name, conn_url: 'c', api_url: 
 interface Given {
   readonly dynamic?: JsonObject
   readonly status?: JsonObject
-  /** The member key of `other`. */
+  /** What the member named `other` publishes in the DCS. */
   readonly other?: JsonObject
   readonly dropped?: readonly string[]
   readonly slot?: Partial<SlotFact>
@@ -60,7 +60,7 @@ test('a permanent slot that the DCS has no record of gets a gap if the promoted 
   })
 })
 
-test('no unrecorded slot is assumed to have existed if no other primary of this cluster could have had it', () => {
+test('a permanent slot that the DCS has no record of gets no gap at a promotion if no earlier primary of this cluster could have had it', () => {
   for (const given of [
     { dynamic: PERMANENT, status: {} },
     { dynamic: PERMANENT, status: ledBy('new') },
@@ -71,7 +71,7 @@ test('no unrecorded slot is assumed to have existed if no other primary of this 
     assert.deepEqual(promoted(given), {}, JSON.stringify(given))
 })
 
-test("another standby's copy of an unrecorded failover slot opens a slot gap, unless the slot was dropped on purpose", () => {
+test('a failover slot that the DCS has no record of gets a gap if another standby has a copy and the promoted server has none, unless it was dropped on purpose', () => {
   const other = { logical_slots: { l: 'ready' } }
   assert.equal(gapOf({ other }), 'missing')
   assert.equal(gapOf({ other, slot: { failover: true, synced: true } }), undefined)

@@ -29,7 +29,7 @@ test('9.1 a callback gets its configured arguments, the action, the role and the
   await until(async () => (await called()) === 'my arg on_role_change primary demo\n')
 })
 
-test('a callback counts as attempted even if no script is configured, but on_reload does not count', async (t) => {
+test('firing on_start sets the flag `attempted` even if no script is configured, and firing on_reload does not', async (t) => {
   const { made } = await setUp(t, () => ({}))
   made.fire('on_reload', 'primary')
   assert.equal(made.attempted, false)
@@ -37,7 +37,7 @@ test('a callback counts as attempted even if no script is configured, but on_rel
   assert.equal(made.attempted, true)
 })
 
-test('9.2 a new callback kills the running one with its children; of those that wait the latest runs', async (t) => {
+test('9.2 a new callback kills the running one with its children, and of several waiting callbacks only the latest runs', async (t) => {
   const { made, called, log } = await setUp(t, (file) => ({
     on_start: `sh -c 'echo begin >> ${file}; sleep 60; echo never >> ${file}'`,
     on_stop: `sh -c 'echo stop >> ${file}'`,

@@ -22,7 +22,7 @@ test('1.13 exit code and both outputs are collected', async () => {
   })
 })
 
-test('1.13 text for standard input is given, and a command that does not read it ends with its own exit code', async () => {
+test('1.13 a command gets the given text on standard input, and one that does not read it still ends with its own exit code', async () => {
   const text = 'x'.repeat(1_000_000)
   const counted = await runner.run(['wc', '-c'], { stdin: text, signal: never })
   assert.equal(counted.stdout.trim(), String(text.length))
@@ -46,11 +46,11 @@ test('9.1 a command does not inherit the environment variables that configure th
   assert.match(stdout, /^PGPASSFILE=\/p$/m)
 })
 
-test('1.13 a signal from elsewhere is told from a cancellation', async () => {
+test('1.13 a command that another process kills is reported as killed, and one that the agent aborts as cancelled', async () => {
   assert.deepEqual(await run('kill -9 $$'), { code: null, stdout: '', stderr: '', failure: 'killed' })
   const stop = new AbortController()
   setTimeout(() => stop.abort(), 50)
-  // On a clock that stands still no SIGKILL follows: SIGTERM alone has to end it.
+  // The manual clock never advances, so no SIGKILL follows, and SIGTERM alone has to end the command.
   const cancelled = await new Commands(() => ({}) as Config, new ManualClock()).run(['sleep', '60'], {
     signal: stop.signal,
   })
@@ -96,7 +96,7 @@ test('1.13 a command that does not obey SIGTERM is killed with its children afte
   assert.ok(state === undefined || state === 'Z', `the child is ${state}`)
 })
 
-test('a daemon that keeps the output open does not keep the agent waiting', async (t) => {
+test('a command counts as ended although a daemon that it has started keeps its output open', async (t) => {
   const sleeps = t.mock.method(systemClock, 'sleep')
   const result = await run('sleep 300 & echo $!')
   const daemon = Number(result.stdout)
@@ -122,7 +122,7 @@ test('1.1 a program is looked for in bin_dir, or else in PATH, under its own nam
   }
 })
 
-test("PostgreSQL's programs are told not to translate; the user's commands keep their language", async (t) => {
+test("PostgreSQL's programs run with LANGUAGE=C, and the user's commands inherit the agent's LANGUAGE", async (t) => {
   process.env['LANGUAGE'] = 'de'
   t.after(() => delete process.env['LANGUAGE'])
   const commands = new Commands(() => ({ postgresql: { binDir: '', binName: {} } }) as Config, systemClock)

@@ -10,7 +10,7 @@ import { Commands } from './command-runner.ts'
 const runner = new Commands(() => ({}) as Config, systemClock)
 const never = new AbortController().signal
 
-test('1.1 a version that no PostgreSQL has is unknown, never a number that cannot be compared', () => {
+test('1.1 a nonsensical version text is parsed as 0 (unknown), and no text is parsed as NaN or a negative number', () => {
   for (const text of ['', 'PostgreSQL', '9'.repeat(1000), '-15', 'NaN', '\u0000', '\ufffd15'])
     assert.equal(parseVersion(text), 0, text.slice(0, 20))
   fc.assert(
@@ -21,7 +21,7 @@ test('1.1 a version that no PostgreSQL has is unknown, never a number that canno
   )
 })
 
-test('whatever pg_controldata prints, its facts are of their type or missing', () => {
+test('whatever pg_controldata prints, each parsed field has a valid value of its type or is null', () => {
   const key = fc.constantFrom(
     'Database cluster state',
     'Database system identifier',
@@ -71,7 +71,7 @@ test('1.13 a command that prints without end is ended when its time is over', as
   assert.ok(stdout.length < 9_000_000)
 })
 
-test('1.13 lines are handed over one by one, and an endless line is handed over in pieces', async () => {
+test('1.13 the error output of a command reaches its listener line by line, and an overlong line in pieces', async () => {
   const lines: string[] = []
   const onErrorLine = (line: string): boolean => {
     lines.push(line)

@@ -26,7 +26,7 @@ test('1.13 an unclosed quotation or a lone backslash is refused with the reason'
   for (const text of [`a 'b`, `a "b`, 'a\\']) assert.equal(splitShellWords(text).kind, 'malformed')
 })
 
-test('1.13 words that are quoted come back as they were', () => {
+test('1.13 any words that are quoted for the shell and joined are split back into the same words', () => {
   fc.assert(
     fc.property(fc.array(fc.string()), (words) => {
       const text = words.map((word) => `'${word.replaceAll("'", `'\\''`)}'`).join(' ')

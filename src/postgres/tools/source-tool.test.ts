@@ -11,7 +11,7 @@ import { systemClock } from '../../system/clock.ts'
 import { type AgentHooks, createContext } from '../context.ts'
 import { runSourceTool } from './source-tool.ts'
 
-/** This process reads a file at each check, so its counters always move. */
+/** The PIDs that stand for pg_basebackup. `BUSY` is the test's own process, whose I/O counters always grow, because each check reads a file. */
 const [BUSY, IDLE] = [process.pid, 0]
 const AFTER_PATIENCE = 'pg_basebackup was ended: its source has not responded for 60 s (at 60 s)'
 
@@ -26,7 +26,11 @@ function memberOf(name: string, role: string): Member {
   return { name, version: version('1'), session: null, data: memberDataFrom({ role }) }
 }
 
-/** A base backup that takes ten minutes, unless it is ended. @param isReady the exit code of pg_isready at that time */
+/**
+ * Simulates a base backup that takes ten minutes, unless the agent ends it.
+ * @param isReady gives the exit code of pg_isready for the source at each time
+ * @returns why and when the agent ended the backup, if it did
+ */
 async function outageOf(
   pid: number,
   isReady: (nowMs: number) => number,

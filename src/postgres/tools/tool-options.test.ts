@@ -5,7 +5,7 @@ import { toolArguments } from './tool-options.ts'
 
 const initdb = (options: ToolOptions) => toolArguments('initdb', options)
 
-test('5.3 a list mixes plain options and single pairs, a mapping has pairs only', () => {
+test('5.3 the options of a tool may be a list of names and name-value pairs, or a mapping, whose entries without a value are skipped', () => {
   assert.deepEqual(initdb(['data-checksums', { encoding: 'UTF8' }, { 'wal-segsize': 64 }]).args, [
     '--data-checksums',
     '--encoding=UTF8',
@@ -15,14 +15,14 @@ test('5.3 a list mixes plain options and single pairs, a mapping has pairs only'
   assert.deepEqual(initdb(null), { args: [], problems: [] })
 })
 
-test('options are taken as people write them: with dashes, with an equals sign, switched on, or commented out', () => {
+test('an option may be written with leading dashes, as name=value or with the value true, and a null list item is skipped', () => {
   const written = ['--data-checksums', { '--encoding': 'UTF8' }, 'locale=C', { 'no-sync': true }, null]
   const args = ['--data-checksums', '--encoding=UTF8', '--locale=C', '--no-sync']
   assert.deepEqual(initdb(written), { args, problems: [] })
   assert.deepEqual(initdb({ '--data-checksums': true }), { args: ['--data-checksums'], problems: [] })
 })
 
-test('5.3 a value that is one quoted word loses its quotes, any other stays', () => {
+test('5.3 an option value that is a single quoted word loses its quotes, and any other value stays unchanged', () => {
   assert.deepEqual(initdb([{ a: '"x y"' }, { b: "'x'" }, { c: 'x y' }, { d: `"x" "y"` }]).args, [
     '--a=x y',
     '--b=x',
@@ -31,7 +31,7 @@ test('5.3 a value that is one quoted word loses its quotes, any other stays', ()
   ])
 })
 
-test('5.3 forbidden names and wrong shapes are reported and left out', () => {
+test('5.3 forbidden and malformed options are reported and left out', () => {
   assert.deepEqual(initdb([{ pgdata: '/x' }, 'version', { a: '1', b: '2' }, { c: false }, 7, '-k', '--pgdata=/x']), {
     args: [],
     problems: [

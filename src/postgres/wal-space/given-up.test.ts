@@ -37,7 +37,7 @@ function cycle(
   return parseSlotRecords(printSlotRecords(withCondemned(records, givenUp, settings, seen)))
 }
 
-test('the gap of a logical slot is taken back only if the slot was spared', () => {
+test('the gap that is recorded before an expendable logical slot is dropped is withdrawn only if the slot is not dropped after all', () => {
   const opened = cycle({}, LOGICAL, { condemned: true })
   assert.match(String(gapText(opened)), /^Logical slot s has a gap at 0\/20: it is expendable/)
   assert.equal(gapText(cycle(opened, LOGICAL, {})), null)
@@ -45,7 +45,7 @@ test('the gap of a logical slot is taken back only if the slot was spared', () =
   assert.deepEqual(cycle(opened, { ...LOGICAL, restartLsn: lsn(960), confirmedFlushLsn: lsn(970) }, {}), opened)
 })
 
-test('the gap of a physical slot stays until it is acknowledged, and the next one is reported again', () => {
+test('the gap of an expendable physical slot stays until it is acknowledged, and a later gap of that slot is reported again', () => {
   const opened = cycle({}, PHYSICAL, { condemned: true })
   const advanced = { ...PHYSICAL, restartLsn: lsn(512) }
   assert.match(String(gapText(cycle(opened, advanced, {}))), /^Physical slot s has a gap at 0\/10/)

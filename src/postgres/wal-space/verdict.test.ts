@@ -25,7 +25,7 @@ interface Case {
   readonly still?: { readonly ms: number; readonly bytes: number }
 }
 
-/** A disk of 2 GB with 100 MB free, and 1600 MB of WAL behind the slot of the lost member n3. */
+/** By default the disk has 2 GB with 100 MB free, and the slot of the absent member n3 retains 1600 MB of WAL. */
 function facts({ dynamic = {}, slot, voters, freeMb = 100, recycled = 0, unarchived, still }: Case = {}): WalFacts {
   const flags = { isActive: false, isServers: false, isAwaited: false }
   const held: RetainingSlot = { name: 'n3', type: 'physical', position: lsn(0), ...flags, ...slot }
@@ -56,34 +56,34 @@ function facts({ dynamic = {}, slot, voters, freeMb = 100, recycled = 0, unarchi
 
 const givenUp = (given: Case): readonly string[] => judgeWal(facts(given)).giveUp.map(({ slot }) => slot.name)
 
-test('when room is short, the slot of a member is given up once it has made no progress for a time, or for an amount of WAL', () => {
+test('when the WAL disk is nearly full, the slot of a member is given up once it has stood still for a long time or during a large amount of new WAL', () => {
   assert.deepEqual(givenUp({}), ['n3'])
   assert.deepEqual(givenUp({ still: { ms: 1000, bytes: 100 * MB }, slot: { isActive: true } }), ['n3'])
   assert.deepEqual(givenUp({ freeMb: 500, dynamic: { min_free_wal_space: '600MB' } }), ['n3'])
 })
 
 const KEPT: Readonly<Record<string, Case>> = {
-  'there is room': { freeMb: 201 },
-  'recycled segments are room': { recycled: 7 },
+  'the disk has enough free space': { freeMb: 201 },
+  'recycled segments make up for the missing free space': { recycled: 7 },
   'its member makes progress': { still: { ms: 1000, bytes: SEGMENT } },
-  'the sync key names its lost member': { voters: ['n2', 'N3'] },
-  'the server waits for it': { slot: { isAwaited: true } },
+  'the sync key names its absent member': { voters: ['n2', 'N3'] },
+  'the primary waits for its standby': { slot: { isAwaited: true } },
   'it is expendable and synchronous': { voters: ['n3'], dynamic: { slots: { n3: { expendable: true } } } },
   'give_up_member_slots is off': { dynamic: { give_up_member_slots: false } },
   'the cluster is paused': { dynamic: { pause: true } },
   'it is expendable in a pause': { dynamic: { pause: true, slots: { n3: { expendable: true } } } },
   'it is permanent': { dynamic: { slots: { n3: null } } },
   'expendable is mistyped': { dynamic: { slots: { n3: { expendable: 'ture' } } } },
-  'slots cannot be read': { dynamic: { slots: 'n3' } },
-  'it is ignored': { dynamic: { ignore_slots: [{ name: 'n3' }] } },
-  "it is nobody's": { slot: { name: 'other' } },
+  'the section slots is malformed': { dynamic: { slots: 'n3' } },
+  'ignore_slots matches it': { dynamic: { ignore_slots: [{ name: 'n3' }] } },
+  'it belongs to no member and is not configured': { slot: { name: 'other' } },
   'it is a logical slot with the name of a member': { slot: { type: 'logical' } },
   'it is temporary': { slot: { isServers: true } },
   'the archiver needs nearly the same WAL': { unarchived: 3 * SEGMENT },
-  'data fill the disk, not the slot': { slot: { position: lsn(END - 4 * SEGMENT) } },
+  'it retains little WAL, and other data fill the disk': { slot: { position: lsn(END - 4 * SEGMENT) } },
 }
 for (const [why, given] of Object.entries(KEPT))
-  test(`a slot is kept: ${why}`, () => assert.deepEqual(givenUp(given), []))
+  test(`a slot that retains WAL is not given up if ${why}`, () => assert.deepEqual(givenUp(given), []))
 
 test('an expendable slot is given up even if its consumer makes progress, and even with give_up_member_slots off', () => {
   const dynamic = { give_up_member_slots: false, slots: { cdc: { expendable: true } } }
@@ -91,7 +91,7 @@ test('an expendable slot is given up even if its consumer makes progress, and ev
   assert.deepEqual(givenUp({ dynamic, slot, still: { ms: 0, bytes: 0 } }), ['cdc'])
 })
 
-test('the slot or archiver that retains the oldest WAL is reported once that WAL has used a third of the room', () => {
+test('the slot or archiver that retains the oldest WAL is reported once that WAL takes a third of the space available for WAL', () => {
   const named = (given: Case): string | null => {
     const { holder, isFilling } = judgeWal(facts(given))
     return holder && isFilling ? holderName(holder) : null
@@ -102,7 +102,7 @@ test('the slot or archiver that retains the oldest WAL is reported once that WAL
   )
 })
 
-test('a checkpoint is forced only where it can remove WAL', () => {
+test('a checkpoint is forced only if the disk is nearly full and the checkpoint can remove WAL', () => {
   const needs = (given: Case): boolean => judgeWal(facts(given)).needsCheckpoint
   const slot = { position: lsn(END) }
   assert.deepEqual(
@@ -122,7 +122,7 @@ test('the reserve is not spent while the archiver or a permanent slot retains WA
   assert.deepEqual(cases.map(facts).map(isBlocked), [true, true, false, false, false])
 })
 
-test('a threshold that cannot work is refused, and the message names the minimum', () => {
+test('a min_free_wal_space that is too small or too large for the disk is refused, and the message names the minimum', () => {
   const { disk } = facts()
   assert.deepEqual(threshold(null, disk), { bytes: 200 * MB, refusal: null })
   assert.match(
@@ -134,7 +134,7 @@ test('a threshold that cannot work is refused, and the message names the minimum
     assert.match(invalidSettings({ min_free_wal_space: value }).map(invalidSettingText).join(), /at least 128MB/)
 })
 
-test('a slot that is pulled backwards, or that the agent advances, has made no progress', () => {
+test('a slot does not count as making progress if its position moves backwards, or if the agent itself has advanced it', () => {
   const standstills = new Standstills()
   const stillMs = (position: number, at: number): number | undefined =>
     standstills.note(facts({ slot: { position: lsn(position) } }).users, at as Instant).get('n3')?.ms
@@ -143,7 +143,7 @@ test('a slot that is pulled backwards, or that the agent advances, has made no p
   assert.deepEqual([stillMs(90, 20), stillMs(91, 30)], [20, 0])
 })
 
-test('a primary waits for the slots that its parameters name, connected or not', () => {
+test('a slot counts as awaited by the primary if its standby is synchronous, or if synchronous_standby_names or synchronized_standby_slots names it', () => {
   const slots = ['db_2', 'cdc_guard', 'star', 'other'].map((name) => ({
     slot_name: name,
     restart_lsn: '0/1',
@@ -156,7 +156,7 @@ test('a primary waits for the slots that its parameters name, connected or not',
   )
 })
 
-test('a primary that waits for any standby, and has none, waits for every physical slot', () => {
+test("with synchronous_standby_names = '*', every physical slot counts as awaited by the primary until one standby is synchronous", () => {
   const awaited = (synchronous: boolean): readonly boolean[] => {
     const slots = [
       { slot_name: 'n2', restart_lsn: '0/1', synchronous },
@@ -169,7 +169,7 @@ test('a primary that waits for any standby, and has none, waits for every physic
   assert.deepEqual(awaited(true), [true, false, false])
 })
 
-test('no restartpoint is forced on a former primary, which would remove what it has not archived', () => {
+test('a former primary that does not archive as a standby gets no forced restartpoint, because a restartpoint would remove its unarchived WAL', () => {
   const needs = (archivesAsStandby: boolean): boolean => {
     const given = facts({ slot: { position: lsn(END) }, unarchived: 50 * SEGMENT })
     return judgeWal({ ...given, users: { ...given.users, inRecovery: true, archivesAsStandby } }).needsCheckpoint

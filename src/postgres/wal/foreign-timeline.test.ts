@@ -19,14 +19,32 @@ const late = { ...early, checkpointLsn: lsn(0x5000000) }
 const replayedOn = (id: number) => ({ ...early, minRecoveryTimeline: timeline(id), minRecoveryLsn: lsn(0x6000000) })
 
 for (const [what, files, limit, control, stays] of [
-  ['the cluster has it', WITH_WAL, 2, late, true],
-  ['the server is on it', HISTORY, 1, replayedOn(2), true],
-  ['its WAL may hold commits', WITH_WAL, 1, early, true],
-  ['there is no WAL of it', HISTORY, 1, early, false],
-  ['it forks before the last checkpoint', WITH_WAL, 1, late, false],
-  ['it forks before the minimum recovery point', WITH_WAL, 1, replayedOn(1), false],
+  ['the cluster itself has reached that timeline', WITH_WAL, 2, late, true],
+  ['the server has already replayed WAL of that timeline', HISTORY, 1, replayedOn(2), true],
+  [
+    'pg_wal has segments of that timeline that the server could replay, which may hold commits',
+    WITH_WAL,
+    1,
+    early,
+    true,
+  ],
+  ['the cluster has not reached that timeline, and pg_wal has no segment of it', HISTORY, 1, early, false],
+  [
+    "the cluster has not reached that timeline, and it forks before the server's last checkpoint",
+    WITH_WAL,
+    1,
+    late,
+    false,
+  ],
+  [
+    "the cluster has not reached that timeline, and it forks before the server's minimum recovery point",
+    WITH_WAL,
+    1,
+    replayedOn(1),
+    false,
+  ],
 ] as const)
-  test(`a timeline in pg_wal ${stays ? 'stays' : 'is set aside'} if ${what}`, async (t) => {
+  test(`the files of a later timeline in pg_wal ${stays ? 'stay' : 'are set aside'} if ${what}`, async (t) => {
     const wal = await mkdtemp(join(tmpdir(), 'mt-timeline-'))
     t.after(() => rm(wal, { recursive: true }))
     for (const name of files) await writeFile(join(wal, name), '1\t0/5000000\tno recovery target specified\n')
