@@ -73,6 +73,15 @@ test('a command fails with its exit code and output', async () => {
   assert.deepEqual([counts.failed, failures], [1, 'exit code 3\nleft out'])
 })
 
+test("only jobs of the tiers that download get the machine's extra CAs", async (t) => {
+  const before = process.env
+  process.env = { ...before, NODE_EXTRA_CA_CERTS: '/dev/null' }
+  t.after(() => Object.assign(process, { env: before }))
+  const work = { command: ['sh', '-c', 'echo "CAs: $NODE_EXTRA_CA_CERTS"'] }
+  assert.deepEqual((await tried(work)).lines, ['CAs: '])
+  assert.deepEqual((await tried(work, { tier: 'servers' })).lines, ['CAs: /dev/null'])
+})
+
 test('a file that hangs is ended and fails as unfinished', async () => {
   const work = file(`test('hangs', () => new Promise(() => setInterval(() => {}, 1000)))`)
   const { isFinished, failures } = await tried(work, { limitMs: 300 })

@@ -63,7 +63,10 @@ export async function runJob(job: Job, { node, variables, limitMs, isStrict, onF
       ? ['node', '--enable-source-maps', ...runner, `--test-reporter=${REPORTER}`, job.work.test]
       : job.work.command
   const TMPDIR = temporaryFolder()
-  const env = { ...variables, TMPDIR, ...(!isTest && { NO_COLOR: '1' }) }
+  // With extra CAs, each start of Node.js parses all of its certificates, which takes longer than many test files do.
+  // The default tier connects only to its own servers.
+  const authorities = job.tier === 'default' && { NODE_EXTRA_CA_CERTS: undefined }
+  const env = { ...authorities, ...variables, TMPDIR, ...(!isTest && { NO_COLOR: '1' }) }
   const status = await run(program === 'node' ? node : program, args, env, limitMs, hear)
   const isFinished = status !== TOO_LONG && status !== INTERRUPTED
   const killed = await endWhatWorksIn(TMPDIR)
