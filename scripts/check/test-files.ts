@@ -14,8 +14,17 @@ export const compiled = (file: string): string => `${BUILT}/${file}.test.js`
 
 /** `*` stays within a folder and `**` does not. */
 export function matches(file: string, patterns: readonly string[] = []): boolean {
-  return patterns.some((pattern) => {
-    const source = pattern.replace(/\*\*|\W/g, (part) => ({ '**': '.*', '*': '[^/]*' })[part] ?? `\\${part}`)
-    return new RegExp(`^${source}$`).test(file)
-  })
+  return patterns.some((pattern) => expressionOf(pattern).test(file))
+}
+
+/** Each pattern of the tables is tried on every test file, so it is translated only once. */
+const expressions = new Map<string, RegExp>()
+
+function expressionOf(pattern: string): RegExp {
+  const known = expressions.get(pattern)
+  if (known) return known
+  const source = pattern.replace(/\*\*|\W/g, (part) => ({ '**': '.*', '*': '[^/]*' })[part] ?? `\\${part}`)
+  const expression = new RegExp(`^${source}$`)
+  expressions.set(pattern, expression)
+  return expression
 }
