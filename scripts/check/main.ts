@@ -96,9 +96,9 @@ function restartWith(version: string): number {
   return spawnSync(node.found, process.argv.slice(1), { stdio: 'inherit', env }).status ?? 1
 }
 
-/** Tests beside the sources and simulation tests import compiled modules. Only that of `init` starts a program of `dist/`. */
+/** Tests beside the sources and simulation tests import compiled modules. Only those of `init` start a program of `dist/`. */
 function usesBundles({ key }: Job): boolean {
-  return key === 'src/agent/init/init' || !matches(key, ['src/**', 'test/simulation/**', 'pure-*'])
+  return key.startsWith('src/agent/init/') || !matches(key, ['src/**', 'test/simulation/**', 'pure-*'])
 }
 
 async function build(): Promise<boolean> {

@@ -29,14 +29,18 @@ const UPGRADE: readonly Need[] = [...MACHINE, 'newer PostgreSQL']
 const HOSTS: readonly Need[] = [...MACHINE, 'root', 'Debian hosts', 'package contents']
 const NEWER_HOSTS: readonly Need[] = [...MACHINE, 'root', 'Debian 13 hosts', 'package contents']
 
+/** They start a program for most of their cases, so they run only with `--servers`, where none of those cases skips. */
+const ONLY_WITH_TOOLS = ['src/agent/init/init', 'src/ctl/completion']
+
+/** They interrupt a change at each of its steps and judge every outcome, which is too slow for the default tier. */
+const INTERRUPTIONS = ['src/agent/interrupted-data-changes']
+
 /** Some of their cases need root or another program. They skip those in the default tier, and run again with `--servers`. */
 export const WITH_TOOLS = [
   'src/agent/generate',
-  'src/agent/init/init',
   'src/agent/systemd',
   'src/config/yaml/yaml',
   'src/config/yaml/yaml-print',
-  'src/ctl/completion',
   'src/fence/guard-binaries',
   'src/fence/guard-clock',
   'src/fence/guard-failures',
@@ -56,7 +60,6 @@ export const WITH_TOOLS = [
 /** These take a few seconds each. The other simulations run with `--servers`, which keeps ./check short. */
 export const SHORT_SIMULATIONS = [
   'test/simulation/checks/checks',
-  'test/simulation/checks/forecast',
   'test/simulation/engine/*',
   'test/simulation/pg/**',
   'test/simulation/raft/linearizable',
@@ -91,7 +94,7 @@ export const TABLE: readonly Row[] = [
       'test/nodes/*',
       'test/security/**',
     ],
-    except: ['**.pg', '**.etcd', '**.consul', '**.kubernetes', '**.zookeeper'],
+    except: ['**.pg', '**.etcd', '**.consul', '**.kubernetes', '**.zookeeper', ...ONLY_WITH_TOOLS, ...INTERRUPTIONS],
   },
   { suite: 'sim', tier: 'default', files: SHORT_SIMULATIONS, except: ['**.pg'] },
   { suite: 'raft', tier: 'default', files: [LIFE], needs: ['ports', 'PostgreSQL'], dcs: 'raft' },
@@ -106,7 +109,13 @@ export const TABLE: readonly Row[] = [
   { suite: 'model', tier: 'servers', files: ['test/model/*'], needs: ['tools'] },
   { suite: 'model', tier: 'long', files: ['test/model/long/**'], needs: ['tools'] },
   { suite: 'raft', tier: 'servers', files: ['test/acceptance/outages'], needs: MACHINE, dcs: 'raft' },
-  { suite: 'tools', tier: 'servers', files: WITH_TOOLS, needs: ['root', 'PostgreSQL', 'tools', 'promtool'] },
+  { suite: 'interruptions', tier: 'servers', files: INTERRUPTIONS },
+  {
+    suite: 'tools',
+    tier: 'servers',
+    files: [...WITH_TOOLS, ...ONLY_WITH_TOOLS],
+    needs: ['root', 'PostgreSQL', 'tools', 'promtool'],
+  },
   { suite: 'store', tier: 'servers', files: ['**.etcd'], needs: STACK },
   { suite: 'pg', tier: 'servers', files: ['src/backup/**.pg'], needs: [...STACK, 'SeaweedFS'] },
   { suite: 'pg', tier: 'servers', files: ['**.pg'], except: ['test/acceptance/**'], needs: STACK },
