@@ -31,8 +31,11 @@ export interface DemotionPlan {
   readonly lock: 'release' | 'keep' | 'leave'
   /** The demotion runs beside the loop, and takes the cycle's mutex before it touches the leader key. */
   readonly isLongAction: boolean
-  /** How the server starts again. `without upstream`: it follows no server, and the DCS is not read to find one. */
-  readonly restart: 'after divergence check' | 'at once' | 'without upstream'
+  /**
+   * How the server starts again. `unless past the fork`: at once, unless its WAL goes on after the end of its timeline in the `history` key.
+   * `without upstream`: it follows no server, and the DCS is not read to find one.
+   */
+  readonly restart: 'after divergence check' | 'unless past the fork' | 'without upstream'
 }
 
 export function demotionPlan(facts: DemotionFacts): DemotionPlan {
@@ -60,7 +63,7 @@ export function demotionPlan(facts: DemotionFacts): DemotionPlan {
     lastPosition: null,
     lock: mode === 'immediate' ? 'release' : 'leave',
     isLongAction: false,
-    restart: mode === 'offline' ? 'without upstream' : 'at once',
+    restart: mode === 'offline' ? 'without upstream' : 'unless past the fork',
   }
 }
 

@@ -150,6 +150,44 @@ test('a graceful demotion whose history has diverged leaves the server stopped f
   assert.equal((await s.cycle()).text, 'running pg_rewind from b')
 })
 
+/** A primary whose WAL ends at 1000 finds that b has the lock, and that timeline 1 has ended at `fork`. */
+async function deposed(fork: number | null, scene: (s: Scene) => void = () => {}): Promise<Scene> {
+  const s = new Scene().primary().leader('b')
+  if (fork !== null) s.keys.set('history', JSON.stringify([[1, fork, 'no recovery target specified']]))
+  s.server.rewindSource = { kind: 'primary', timeline: timeline(2), lsn: lsn(5000), history: [] }
+  scene(s)
+  assert.equal((await s.cycle()).rule, 'demote-no-lock')
+  for (let i = 0; i < 100; i++) await Promise.resolve()
+  return s
+}
+
+test('a deposed primary whose WAL goes past the fork is rewound without a start, also if a pause begins', async () => {
+  for (const pause of [false, true]) {
+    const s = await deposed(900)
+    assert.ok(s.did('stop immediate') && !s.did('start following'), s.calls.join(', '))
+    s.config({ pause })
+    assert.equal((await s.cycle()).rule, 'single-user-recovery')
+    s.server.clusterState = 'shut down'
+    assert.equal((await s.cycle()).text, `${pause ? 'PAUSE: ' : ''}running pg_rewind from b`)
+  }
+})
+
+test('a deposed primary that is not known to have diverged starts at once, and waits for no answer of the leader', async () => {
+  const cases: Record<string, Parameters<typeof deposed>> = {
+    'its WAL ends at the fork': [1000],
+    'its timeline has not ended': [null],
+    'the leader is not promoted': [900, (s) => s.member('b', { role: 'replica' })],
+    'its WAL cannot be read': [900, (s) => Object.assign(s.server, { wal: null })],
+  }
+  for (const [name, [fork, scene]] of Object.entries(cases)) {
+    const s = await deposed(fork, (one) => {
+      Object.assign(one.ha.recovery, { rewindSource: () => new Promise(() => {}) })
+      scene?.(one)
+    })
+    assert.ok(s.did('start following b as replica') && !s.did('single user recovery'), name)
+  }
+})
+
 test('a switchover that waits for the mutex to release the lock ends when a cycle without the DCS cancels it', async () => {
   const s = new Scene()
     .primary()

@@ -6,6 +6,7 @@ import type { ShutdownPositions } from '../../ports/postgres-data.ts'
 import { forgetLease, isLeader } from '../lock/lease.ts'
 import { renewLock } from '../lock/lock.ts'
 import { awaitsRepair } from '../recovery/comparison-plan.ts'
+import { staysDownForRepair } from '../recovery/past-fork.ts'
 import { type RepairScope, repairDivergence } from '../recovery/repair.ts'
 import { writeLastLsn } from '../status.ts'
 import { resetNames } from '../sync/names.ts'
@@ -163,6 +164,8 @@ function startAsLongAction(
 ): void {
   const started = c.actions.begin(longAction('start-after-demotion'), async (begun) => {
     const fresh = restart === 'without upstream' ? null : await freshCycle(c, begun)
+    // The end of this action wakes the loop, whose next cycle repairs the stopped server.
+    if (fresh && (await staysDownForRepair(fresh))) return true
     const upstream = fresh ? chooseUpstream(fresh) : null
     const outcome = await c.lifecycle.follow({ upstream, role: 'replica', timeoutMs: null, reload: false }, begun)
     return outcome !== 'failed'

@@ -20,7 +20,7 @@ type RecordFilter = Pick<WalQuery, 'resourceManager' | 'onRecord'>
  *
  * A crash can tear only the last record, because PostgreSQL syncs a segment before it writes the next. So a valid record in a
  * segment after the end shows damage: recovery would stop early and say nothing.
- * @param replayed how far a running standby is; `null`: where recovery of the stopped server begins
+ * @param replayed where the reading begins, such as how far a running standby is; `null`: where recovery of the stopped server begins
  * @returns `null`: it could not be measured, for example because recovery will fetch WAL from an archive
  */
 export async function measureWal(

@@ -1,0 +1,43 @@
+/**
+ * A primary that was stopped without a shutdown checkpoint cannot be compared with its leader as it is. A crash recovery would allow that, but it
+ * writes WAL, so that even a server which had not diverged would need a rewind. A start as a standby writes none, but fails or shows lost rows if
+ * the server has diverged. So the WAL on disk and the `history` key choose between the two.
+ *
+ * Invariant: this choice discards nothing. A rewind still needs the comparison with the leader's server (examine.ts).
+ */
+import { switchesIn } from '../../cluster/keys/history.ts'
+import { maxLsn, printLsn } from '../../cluster/wal/lsn.ts'
+import { withBudget } from '../../ports/clock.ts'
+import { divergenceSource } from '../upstream.ts'
+import type { Cycle } from '../world.ts'
+import { endClearance } from './divergence.ts'
+
+type Scope = Pick<
+  Cycle,
+  'name' | 'view' | 'settings' | 'memory' | 'clock' | 'signal' | 'log' | 'recovery' | 'dataDirectory'
+>
+
+/** A server whose WAL cannot be read within this time starts as a standby. */
+const MEASURE_LIMIT_MS = 10_000
+
+/**
+ * Whether the stopped server has WAL after the point where the leader left its timeline. If so, a comparison becomes due. The leader is not asked
+ * and only the WAL after that point is read, so a server that has not diverged waits for neither.
+ */
+export async function staysDownForRepair(c: Scope): Promise<boolean> {
+  const source = divergenceSource(c)
+  if (source?.kind !== 'member' || source.member.data.role !== 'primary') return false
+  const control = await c.dataDirectory.controlData(c.signal)
+  const own = Math.max(control?.checkpointTimeline ?? 0, control?.minRecoveryTimeline ?? 0)
+  const fork = switchesIn(c.view.history).find(({ timeline }) => timeline === own)?.switchpoint
+  if (fork === undefined) return false
+  // The WAL before the last checkpoint may have been recycled.
+  const from = maxLsn(fork, control?.checkpointLsn)
+  const wal = await withBudget(c.clock, MEASURE_LIMIT_MS, c.signal, ({ signal }) => c.recovery.measureWal(from, signal))
+  if (wal?.timeline !== own || wal.lsn <= fork) return false
+  c.log.info(
+    `PostgreSQL is not started yet, because it has diverged: timeline ${own} ended at ${printLsn(fork)}, and its WAL goes on to ${printLsn(wal.lsn)}`,
+  )
+  await endClearance(c, source)
+  return true
+}
