@@ -11,31 +11,31 @@ function rows(text: string, times: Readonly<Record<number, number>> = {}): Ackno
   })
 }
 
-test('the longest gap lies between two acknowledged rows, whichever members acknowledged them', () => {
+test('longestGap returns the longest time between two consecutive acknowledged rows, even if different members acknowledged them', () => {
   const ledger = rows('a1 a2 b3 b4', { 3: 500, 4: 520 })
   assert.deepEqual(longestGap(ledger, 0), { ms: 480, from: 20, to: 500 })
 })
 
-test('a late acknowledgement does not split a gap', () => {
+test('longestGap ignores an acknowledgement that arrived after the client had stopped waiting for it', () => {
   const ledger = rows('a1 a2 b3', { 2: 300, 3: 500 }).map((row) => ({ ...row, isLate: row.seq === 2 }))
   assert.equal(longestGap(ledger, 0).ms, 490)
 })
 
-test('a gap that ended before the event does not count', () => {
+test('longestGap ignores a gap in the writes that ended before the given time', () => {
   assert.equal(longestGap(rows('a1 a2 a3', { 2: 400, 3: 410 }), 405).ms, 10)
 })
 
-test('reigns() lists the members that took the writes, and reveals two primaries at the same time', () => {
+test('reigns() lists the members that acknowledged writes in order, and names a member twice if two primaries took turns', () => {
   assert.deepEqual(reigns(rows('a1 a2 b3 b4'), 0), ['a', 'b'])
   assert.deepEqual(reigns(rows('a1 b2 a3 b4'), 0), ['a', 'b', 'a', 'b'])
 })
 
-test('dual writes last from the first row of the new primary to the last of the old one', () => {
+test('dualWriteMs is the time from the first write on the new primary to the last write on the old one, or 0 if they do not overlap', () => {
   assert.equal(dualWriteMs(rows('a1 b2 a3 b4 a5'), 'a', 'b', 0), 50 - 19)
   assert.equal(dualWriteMs(rows('a1 a2 b3'), 'a', 'b', 0), 0)
 })
 
-test('the tally of rows separates lost rows from found ones, and counts committed rows that were never acknowledged', () => {
+test('accountFor counts the acknowledged rows that are in the database, lists the lost ones, and counts committed rows that were never acknowledged', () => {
   const ledger = rows('a1 a2 a4')
   const account = accountFor(ledger, new Set([1, 4, 5]))
   assert.deepEqual([account.acknowledged, account.found, account.unheard], [3, 2, 1])
@@ -45,7 +45,7 @@ test('the tally of rows separates lost rows from found ones, and counts committe
   )
 })
 
-test('asynchronous replication may lose the last rows before the death of the primary, but not one in the middle', () => {
+test('isLostTail accepts the loss of the last rows that a primary acknowledged shortly before it died, but not of an older row or one in the middle', () => {
   const ledger = rows('a1 a2 a3 a4 b5 b6', { 5: 900, 6: 910 })
   const death = { node: 'a', at: 45, windowMs: 30 }
   const lost = (...seqs: number[]): boolean => {
@@ -59,7 +59,7 @@ test('asynchronous replication may lose the last rows before the death of the pr
   assert.ok(!lost(1, 2, 3, 4), 'row 1 was older than the window')
 })
 
-test('rows that a dying primary acknowledged after the fault began count among its last rows, which may be lost', () => {
+test('isLostTail also accepts the loss of the last rows that a dying primary acknowledged after the fault began', () => {
   const ledger = rows('a1 a2 a3 a4 a5 a6 b7')
   const death = { node: 'a', at: 45, windowMs: 20 }
   const without = (...seqs: readonly number[]): boolean => {

@@ -3,7 +3,7 @@ import { test } from 'node:test'
 import { filterScript, Network } from './network.ts'
 import { command } from './shell.ts'
 
-test('a filter drops all packets of one host and some of another, and replaces the earlier filter', () => {
+test('the nftables script replaces the earlier rules, and drops all packets from one host and a given share of those from another', () => {
   const addresses: Readonly<Record<string, string>> = { n2: '10.0.0.2', n3: '10.0.0.3' }
   const script = filterScript(
     [

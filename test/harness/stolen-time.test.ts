@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { watchTheft } from './stolen-time.ts'
 
-test('the watch remembers the highest share of stolen CPU time in any two seconds', (t) => {
+test('watchTheft keeps the highest share of CPU steal time that it has seen in any interval of two seconds', (t) => {
   t.mock.timers.enable({ apis: ['setInterval'] })
   const looks = ['100 0 0 300 0 0 0 0 9 0', '150 0 0 400 0 0 0 50 9 0', '350 0 0 600 0 0 0 60 9 0']
   const watch = watchTheft(() => `cpu  ${looks.shift()}\ncpu0 1 1 1 1 1 1 1 1 0 0\n`)

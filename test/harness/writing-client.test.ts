@@ -8,8 +8,8 @@ import { Ledger, WRITE_LIMIT_MS, WritingClient } from './writing-client.ts'
 const LIMIT_MS = 60_000
 const READY = 'Z\0\0\0\x05I'
 
-test('a late acknowledgement is recorded, and stop() waits for no silent server', async (t) => {
-  // The server accepts logins, and answers no statement by itself.
+test("an acknowledgement that arrives after the client's timeout is recorded, and stop() does not wait for a server that does not answer", async (t) => {
+  // This fake server accepts logins, and answers a statement only when the test writes the answer to its socket.
   const asked: Socket[] = []
   const server = createServer((socket) =>
     socket.on('error', () => {}).once('data', () => socket.once('data', () => asked.push(socket)).write(READY)),

@@ -64,7 +64,7 @@ function stories(tool: string): void {
   let source: DebianHost
   let moment = ''
 
-  test(`${tool}: a container makes backups in S3, and only its user can read the key`, async () => {
+  test(`${tool}: a container makes backups in S3, and its secrets are in no command line, log, or file that other users can read`, async () => {
     source = await start(place)
     await hasBackup(source)
     await ask(source, 'CREATE TABLE kept AS SELECT 1 AS id')
@@ -81,14 +81,14 @@ function stories(tool: string): void {
     )
   })
 
-  test(`${tool}: a clone has the data of its moment, and backups of its own`, async () => {
+  test(`${tool}: a clone has the data as of CLONE_TARGET_TIME, and makes its own backups`, async () => {
     const copy = await start({ ...place, ...clone, CLONE_TARGET_TIME: moment })
     await hasBackup(copy)
     await has(copy, '1|f')
     await stop(copy)
   })
 
-  test(`${tool}: a clone of a moment before the first backup is not made`, async () => {
+  test(`${tool}: if CLONE_TARGET_TIME is before the first backup, the container exits with an error that names the earliest possible time`, async () => {
     const copy = await start({ ...clone, CLONE_TARGET_TIME: '2020-01-01T00:00:00Z' })
     // tail ends with the container, whose log is then gone. On this file system tail polls, by default once a second.
     const following = copy.tryTo('tail -s 0.01 -n +1 -F /container.log')
@@ -97,7 +97,7 @@ function stories(tool: string): void {
     assert.match((await following).output, /no backup was restored: the first moment that can be restored is/)
   })
 
-  test(`${tool}: a standby cluster follows the archive`, async () => {
+  test(`${tool}: a standby cluster gets new rows by replaying the WAL archive of its source`, async () => {
     const standby = await start(from('STANDBY_'))
     await has(standby, '1,2|t')
     await write(source, 3)
@@ -106,7 +106,7 @@ function stories(tool: string): void {
   })
 
   if (tool !== 'wal-g') return
-  test('a clone whose agent is killed during the recovery begins again', async () => {
+  test('if the agent of a clone is killed during the recovery, the next agent restores the backup again', async () => {
     const copy = await start({ ...clone, CLONE_TARGET_TIME: moment, USE_PAUSE_AT_RECOVERY_TARGET: 'true' })
     await has(copy, '1|t')
     await execute(copy, "kill -9 $(pgrep -f '[/]run/postgres.yml')")
@@ -119,7 +119,7 @@ function stories(tool: string): void {
     await stop(copy)
   })
 
-  test('a running server is cloned, and followed by a standby cluster', async () => {
+  test('a container clones a running server with pg_basebackup, and another streams from that server as a standby cluster', async () => {
     const host = ADDRESSES[source.name] ?? ''
     const copy = await start({
       CLONE_METHOD: 'CLONE_WITH_BASEBACKUP',
@@ -169,7 +169,7 @@ async function write(container: DebianHost, id: number): Promise<void> {
   )
 }
 
-/** @param expected the rows, and whether the server is in recovery */
+/** Waits until the table `kept` has the expected rows. @param expected their IDs and the result of pg_is_in_recovery(), such as `1,2|t` */
 function has(container: DebianHost, expected: string): Promise<void> {
   const sql = "SELECT string_agg(id::text, ',' ORDER BY id), pg_is_in_recovery() FROM kept"
   return eventually(container, `it has ${expected}`, async () => (await ask(container, sql)) === expected)

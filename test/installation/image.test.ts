@@ -7,7 +7,7 @@ import { type DebianHost, Hosts } from './hosts.ts'
 const ADDRESSES = { db1: '192.0.2.21', db2: '192.0.2.22', db3: '192.0.2.23' }
 const HEAL_MS = 180_000
 
-/** The same for all containers, as in examples/compose.yaml. */
+/** The environment variables, which are the same for all containers, as in examples/compose.yaml. */
 const VARIABLES = {
   SCOPE: 'orders',
   PGPASSWORD_SUPERUSER: 'first secret',
@@ -23,8 +23,8 @@ const VARIABLES = {
 }
 
 /**
- * Prints the arguments and the variables of all processes but the container's first. It leaves out the `PGPASSWORD` of pgBackRest,
- * which the agent passes on purpose, because the first backup may still be running.
+ * Prints the arguments and the environment of all processes but PID 1. It leaves out the `PGPASSWORD` of pgBackRest, which the agent passes on
+ * purpose, because the first backup may still be running.
  */
 const EXPOSED = String.raw`cd /proc
 words() { tr '\0' '\n' < $1; }
@@ -66,7 +66,7 @@ async function leader(among: readonly DebianHost[], streaming: number): Promise<
       const isComplete = list.match(/\| streaming/g)?.length === streaming
       const holder = among.find((one) => one.name === name)
       if (!isComplete || !holder) return null
-      // `list` names the holder of the lock, also while it is still being promoted.
+      // `matriarchctl list` names the holder of the leader lock, even while that member is still being promoted.
       return (await execute(holder, query('SELECT pg_is_in_recovery()'))) === 'f\n' ? holder : null
     })
   } catch (error) {
@@ -74,7 +74,7 @@ async function leader(among: readonly DebianHost[], streaming: number): Promise<
   }
 }
 
-test('containers that are given a few variables become a cluster, and one that is stopped hands the leader lock over', async (t) => {
+test("three containers that are configured only by environment variables form a cluster, and stopping the primary's container hands the leader lock over", async (t) => {
   if (reason !== '') return t.skip(reason)
   const startedAt = performance.now()
   const primary = await leader(containers.all, 2)

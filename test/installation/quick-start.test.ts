@@ -7,7 +7,7 @@ import { stepOf } from './documents.ts'
 import { type DebianHost, debian, Hosts } from './hosts.ts'
 import { install } from './long/router-host.ts'
 
-/** Given by ./check: a fresh Debian, this version's package and one of an older version. */
+/** ./check sets these variables: an archive of a fresh Debian, the package of this version, and the package of an older version. */
 const { MATRIARCH_DEBIAN: archive = '', MATRIARCH_DEB: deb = '', MATRIARCH_OLDER_DEB: olderDeb = '' } = process.env
 const GUIDE = 'docs/quick-start.md'
 const ADDRESSES = { db1: '192.0.2.11', db2: '192.0.2.12', db3: '192.0.2.13' }
@@ -110,7 +110,7 @@ story("the application's role writes through PgBouncer and the router, over TLS"
   assert.match(await app.do('cd /; sudo -u postgres matriarch router check /etc/matriarch/router.yml'), /\n {2}ok\n$/)
 })
 
-story('each server has sized its memory', async () => {
+story('on each server, shared_buffers and work_mem are set in postgresql.conf and need no restart', async () => {
   const sql =
     "SELECT count(*) FROM pg_settings WHERE name IN ('shared_buffers', 'work_mem') AND sourcefile LIKE '%/postgresql.conf' AND NOT pending_restart"
   await each(async (host) => assert.equal(await host.do('cd /; sudo -u postgres psql -XAt', sql), '2\n'))
@@ -120,7 +120,7 @@ const SERVER = `sudo -u postgres psql -XAtc "SELECT pg_postmaster_start_time(), 
 const AGENT = 'systemctl show --property=MainPID --value matriarch'
 const ofEach = (script: string): Promise<readonly string[]> => Promise.all(hosts.all.map((host) => host.do(script)))
 
-story('an upgrade replaces the agents, and every PostgreSQL runs on in its role', async () => {
+story('a package upgrade restarts the agents, and every PostgreSQL keeps running in its role', async () => {
   const [servers, agents] = [await ofEach(SERVER), await ofEach(AGENT)]
   for (const host of hosts.all) {
     await host.do('cat > new.deb', readFileSync(deb))
@@ -139,17 +139,20 @@ story('an upgrade replaces the agents, and every PostgreSQL runs on in its role'
   )
 })
 
-story('a new version that does not accept the configuration leaves the old agent at work', async () => {
-  const db3 = hosts.get('db3')
-  const agent = await db3.do(AGENT)
-  await db3.do('cp -p /etc/matriarch/patroni.yml kept.yml && echo "ttl: [" >> /etc/matriarch/patroni.yml')
-  assert.match(await db3.do('dpkg -i new.deb'), /does not accept \/etc\/matriarch\/patroni\.yml/)
-  assert.equal(await db3.do(AGENT), agent)
-  await db3.do('cp -p kept.yml /etc/matriarch/patroni.yml')
-})
+story(
+  'if a newly installed package rejects the configuration file, the installation says so and the old agent keeps running',
+  async () => {
+    const db3 = hosts.get('db3')
+    const agent = await db3.do(AGENT)
+    await db3.do('cp -p /etc/matriarch/patroni.yml kept.yml && echo "ttl: [" >> /etc/matriarch/patroni.yml')
+    assert.match(await db3.do('dpkg -i new.deb'), /does not accept \/etc\/matriarch\/patroni\.yml/)
+    assert.equal(await db3.do(AGENT), agent)
+    await db3.do('cp -p kept.yml /etc/matriarch/patroni.yml')
+  },
+)
 
 story(
-  'a package that is purged leaves the database and its certificate, and no program, Raft log or configuration',
+  'purging the package keeps the database and its certificate, and removes the programs, the Raft log and the active configuration file',
   async () => {
     const db3 = hosts.get('db3')
     await db3.do('dpkg --purge matriarch')

@@ -37,15 +37,18 @@ useOperator({
   },
 })
 
-behaviour('a corrected Secret ends the 403 and brings a backup, in the same container', async () => {
-  await shows('pg/shop', '.status.backup.problem', /403/)
-  const before = await uids(shop)
-  await shop.editSecret('keys', { secret: S3_KEYS.AWS_SECRET_ACCESS_KEY })
-  for (const type of ['LastBackupSucceeded', 'ContinuousArchiving']) await shows('pg/shop', conditionOf(type), 'True')
-  await becomes('the status', async () => String(/\b403\b/.test(await field('pg/shop', '.status'))), 'false')
-  assert.deepEqual(await uids(shop), before)
-  assert.equal(await field('pod/shop-0', '.status.containerStatuses[0].restartCount'), '0')
-})
+behaviour(
+  'when a wrong S3 key in the Secret is corrected, the 403 error leaves the status and a backup succeeds, without a container restart',
+  async () => {
+    await shows('pg/shop', '.status.backup.problem', /403/)
+    const before = await uids(shop)
+    await shop.editSecret('keys', { secret: S3_KEYS.AWS_SECRET_ACCESS_KEY })
+    for (const type of ['LastBackupSucceeded', 'ContinuousArchiving']) await shows('pg/shop', conditionOf(type), 'True')
+    await becomes('the status', async () => String(/\b403\b/.test(await field('pg/shop', '.status'))), 'false')
+    assert.deepEqual(await uids(shop), before)
+    assert.equal(await field('pod/shop-0', '.status.containerStatuses[0].restartCount'), '0')
+  },
+)
 
 behaviour(
   'clones of a restore point, an LSN and the running server have the right rows, and take their own backups',

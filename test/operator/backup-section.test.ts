@@ -58,27 +58,36 @@ async function isNamed(change: object, said: RegExp): Promise<void> {
   assert.deepEqual(await state(), before, 'no pod is touched')
 }
 
-behaviour('two storages, and a URL as the bucket, are refused on apply', async () => {
+behaviour('the API server rejects a spec.backup that has both s3 and volume, or a URL as the bucket name', async () => {
   await assert.rejects(shop.change({ backup: { ...BACKUP, volume: { claimName: 'nfs' } } }), /exactly one of s3/)
   await assert.rejects(shop.change({ backup: { s3: { bucket: 's3://backups' } } }), /spec.backup.s3.bucket/)
 })
 
-behaviour('the status names a missing claim and a missing Secret', async () => {
-  await isNamed({ backup: { volume: { claimName: 'nfs' } } }, /the PersistentVolumeClaim nfs is missing/)
-  await isNamed({ backup: { ...BACKUP, volume: null } }, /spec.backup.s3.accessKeyId: the Secret keys is missing/)
-})
+behaviour(
+  'the status names a PersistentVolumeClaim or Secret that spec.backup refers to and that does not exist',
+  async () => {
+    await isNamed({ backup: { volume: { claimName: 'nfs' } } }, /the PersistentVolumeClaim nfs is missing/)
+    await isNamed({ backup: { ...BACKUP, volume: null } }, /spec.backup.s3.accessKeyId: the Secret keys is missing/)
+  },
+)
 
-behaviour('the status names a missing key of a Secret, and a value with a line break', async () => {
+behaviour('the status reports it if the backup Secret lacks a key, or has a value with a line break', async () => {
   await setSecret('keys', { id: KEYS.id, secret: `${KEYS.secret}\n` })
   await isNamed({}, /key secret of the Secret keys has a line break.*no value for the key cipher/)
 })
 
-behaviour('the status names a variable for a repository that env or envFrom sets beside spec.backup', async () => {
-  await isNamed({ env: [{ name: 'WALG_FILE_PREFIX', value: '/tmp' }] }, /env has WALG_FILE_PREFIX beside spec.backup/)
-  await setSecret('keys', KEYS)
-  await setSecret('older', { WAL_S3_BUCKET: 'older' })
-  await isNamed({ env: null, envFrom: [{ secretRef: { name: 'older' } }] }, /^spec.envFrom.* has WAL_S3_BUCKET beside/)
-})
+behaviour(
+  'if env or envFrom configures a backup repository although spec.backup is set, the status names the conflicting variable',
+  async () => {
+    await isNamed({ env: [{ name: 'WALG_FILE_PREFIX', value: '/tmp' }] }, /env has WALG_FILE_PREFIX beside spec.backup/)
+    await setSecret('keys', KEYS)
+    await setSecret('older', { WAL_S3_BUCKET: 'older' })
+    await isNamed(
+      { env: null, envFrom: [{ secretRef: { name: 'older' } }] },
+      /^spec.envFrom.* has WAL_S3_BUCKET beside/,
+    )
+  },
+)
 
 behaviour('a running cluster gets an encrypted backup, and its manifest and events have no secret', async () => {
   await shop.change({ envFrom: null })
@@ -93,7 +102,7 @@ behaviour('a running cluster gets an encrypted backup, and its manifest and even
   assert.doesNotMatch(objects.join(), new RegExp(`${CIPHER}|${KEYS.secret}`))
 })
 
-behaviour('another schedule replaces no pod', async () => {
+behaviour('a change of the backup schedule reaches the dynamic configuration without replacing a pod', async () => {
   const before = await uids(shop)
   // The manual's claim about how soon broken archiving shows assumes this default loop_wait.
   await shop.change({ backup: { schedule: 'sunday 03:00' }, patroni: { loop_wait: 10 } })
@@ -103,16 +112,21 @@ behaviour('another schedule replaces no pod', async () => {
   assert.deepEqual(await uids(shop), before)
 })
 
-behaviour('a clone with a WAL volume finds the repository and its keys', async () => {
-  const leader = await shop.settled()
-  const timestamp = await shop.ask(leader, 'SELECT now() FROM pg_sleep(2)')
-  await shop.ask(leader, "INSERT INTO notes VALUES ('later')")
-  const copy = await create('copy', { clone: { cluster: 'shop', timestamp }, walVolume: { size: '1Gi' } })
-  assert.equal(await copy.ask(await copy.settled(), 'SELECT word FROM notes'), 'kept')
-  const link = await place.lab.container('copy-0').run(['readlink', '/home/postgres/pgdata/pgroot/data/pg_wal'], 60_000)
-  assert.match(link ?? '', /^\/home\/postgres\/pgwal\//)
-  await run('delete pg copy --wait=false')
-})
+behaviour(
+  "a clone with a separate WAL volume restores its source's encrypted backup, and keeps pg_wal on that volume",
+  async () => {
+    const leader = await shop.settled()
+    const timestamp = await shop.ask(leader, 'SELECT now() FROM pg_sleep(2)')
+    await shop.ask(leader, "INSERT INTO notes VALUES ('later')")
+    const copy = await create('copy', { clone: { cluster: 'shop', timestamp }, walVolume: { size: '1Gi' } })
+    assert.equal(await copy.ask(await copy.settled(), 'SELECT word FROM notes'), 'kept')
+    const link = await place.lab
+      .container('copy-0')
+      .run(['readlink', '/home/postgres/pgdata/pgroot/data/pg_wal'], 60_000)
+    assert.match(link ?? '', /^\/home\/postgres\/pgwal\//)
+    await run('delete pg copy --wait=false')
+  },
+)
 
 behaviour('archiving that hangs shows in a condition and an event', async () => {
   const leader = await shop.settled()

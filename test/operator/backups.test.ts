@@ -21,7 +21,7 @@ story('one manifest installs the operator, and the status of a cluster names its
   await statusSays('orders', 'backup.last', /^\d+-\d+F$/)
 })
 
-story('a Backup and a ScheduledBackup get a backup each', async () => {
+story('a Backup object and a ScheduledBackup object each result in a completed backup', async () => {
   await run('kubectl apply -f examples/operator/backups.yaml')
   await run("kubectl wait --timeout=4m --for=jsonpath='{.status.lastScheduleTime}' pgschedule/orders-hourly")
   await run('kubectl delete pgschedule/orders-hourly')
@@ -33,7 +33,7 @@ story('a Backup and a ScheduledBackup get a backup each', async () => {
   )
 })
 
-story('the plugin moves the leader, and shows the cluster and its logs', async () => {
+story('the kubectl plugin moves the leader, and shows the cluster and its logs', async () => {
   const next = (await running('orders')) === 'orders-0' ? 'orders-1' : 'orders-0'
   await assert.rejects(run('kubectl matriarch promote orders 7'), /orders-7 is no member of orders/)
   await run(`kubectl matriarch promote orders ${next}`)
@@ -60,17 +60,20 @@ story(
   },
 )
 
-story('a clone does not keep the credentials of its source, and its pods stay when spec.clone is removed', async () => {
-  await run('kubectl wait --timeout=1m --for=delete secret/earlier.origin.operator.matriarch')
-  const before = await uids('earlier')
-  await applyCluster('earlier', { additionalVolumes })
-  await running('earlier')
-  assert.deepEqual(await uids('earlier'), before)
-  await assert.rejects(run('kubectl matriarch backup earlier'), /Failed: the cluster has no place for backups/)
-  await run('kubectl delete pg earlier --wait=false')
-})
+story(
+  "the copy of the source's credentials is deleted once a clone runs, and removing spec.clone replaces none of its pods",
+  async () => {
+    await run('kubectl wait --timeout=1m --for=delete secret/earlier.origin.operator.matriarch')
+    const before = await uids('earlier')
+    await applyCluster('earlier', { additionalVolumes })
+    await running('earlier')
+    assert.deepEqual(await uids('earlier'), before)
+    await assert.rejects(run('kubectl matriarch backup earlier'), /Failed: the cluster has no place for backups/)
+    await run('kubectl delete pg earlier --wait=false')
+  },
+)
 
-story('a clone of a running cluster is restarted by the plugin', async () => {
+story('a running cluster can be cloned, and the kubectl plugin can restart the clone', async () => {
   await applyCluster('copy', { clone: { cluster: 'orders' }, numberOfInstances: 2 })
   await running('copy')
   const before = await uids('copy')

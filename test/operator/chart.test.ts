@@ -29,7 +29,7 @@ function byName(text: string): Readonly<Record<string, JsonObject>> {
   return Object.fromEntries(objects.map((one) => [`${one.kind} ${one.metadata.name}`, one]))
 }
 
-test('the chart with its defaults makes what install.yaml has', { skip }, () => {
+test('the chart with its default values renders the same objects as install.yaml', { skip }, () => {
   const { 'Namespace postgres-operator': _, ...wanted } = byName(readFileSync('examples/operator/install.yaml', 'utf8'))
   assert.deepEqual(
     byName(render('image=registry.example/matriarch:latest').replace(/^.*checksum\/settings.*\n/m, '')),
@@ -41,7 +41,9 @@ test('a list in the settings reaches the ConfigMap as JSON', { skip }, () => {
   assert.match(render('image=x', 'settings.sidecars[0].name=logs'), /sidecars: "\[\{\\"name\\":\\"logs\\"\}\]"/)
 })
 
-test('with watchedNamespaces only nodes are read cluster-wide, and with watchNodes false nothing is', { skip }, () => {
+test("with watchedNamespaces the operator's only cluster-wide permission is to read nodes, and with watchNodes false as well it has none", {
+  skip,
+}, () => {
   const rights = (...values: readonly string[]): Readonly<Record<string, unknown>> =>
     byName(render('image=x', 'watchedNamespaces={shop}', ...values))
   const rules = [{ apiGroups: [''], resources: ['nodes'], verbs: ['get', 'list', 'watch'] }]
@@ -63,11 +65,13 @@ test('the chart refuses a missing image and a misspelt value', { skip }, () => {
 
 const podOf = (text: string): JsonObject => mapAt(byName(text)['Deployment postgres-operator'], 'spec', 'template')
 
-test('the path in examples/ leads to the same chart', { skip }, () => {
+test('examples/operator/chart renders the same objects as the main chart', { skip }, () => {
   assert.equal(renderFrom('examples/operator/chart', ['image=x']), render('image=x'))
 })
 
-test("placement and labels reach the operator's pod, and no label replaces its selector", { skip }, () => {
+test("the values for placement and labels are applied to the operator's pod, and podLabels cannot override the label that selects it", {
+  skip,
+}, () => {
   const text = render(
     'image=x,imagePullPolicy=Never,priorityClassName=high,nodeSelector.pool=system,tolerations[0].key=system',
     'affinity.nodeAffinity.preferredDuringSchedulingIgnoredDuringExecution[0].weight=1',
@@ -101,7 +105,9 @@ test("placement and labels reach the operator's pod, and no label replaces its s
     assert.deepEqual(valueAt(object, 'metadata', 'labels'), { owner: 'platform', tier: 'any' }, name)
 })
 
-test("an upgrade that reuses the values of the chart's first release gets the same objects", { skip }, () => {
+test("an upgrade that reuses the values of the chart's first release, and so lacks all newer keys, renders the same objects as the defaults", {
+  skip,
+}, () => {
   const first = [
     'image',
     'imagePullSecrets',

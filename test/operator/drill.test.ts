@@ -6,7 +6,9 @@ import { ManagedCluster, SETTLE_MS } from '../harness/operator/managed-cluster.t
 import { kubectl, startOperatorLab } from '../harness/operator/operator-lab.ts'
 import { sleep, until } from '../harness/wait.ts'
 
-test("a drill in a replica's pod follows the deletion of the primary's pod", { timeout: 4 * SETTLE_MS }, async (t) => {
+test("matriarchctl drill, run in a replica's pod, passes and reports the change of primary when the primary's pod is deleted", {
+  timeout: 4 * SETTLE_MS,
+}, async (t) => {
   const place = await startOperatorLab()
   t.after(() => place.close())
   const manifest = readFileSync('examples/operator/minimal-cluster.yaml', 'utf8')

@@ -1,4 +1,4 @@
-// Runs scripts/end-to-end under the stand-in kubelet, which enforces no memory limit and has no node to restart.
+// Runs scripts/end-to-end under the test harness's simulated kubelet, which enforces no memory limit and has no node to restart.
 import assert from 'node:assert/strict'
 import { execFile } from 'node:child_process'
 import { existsSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
@@ -18,7 +18,7 @@ interface Outcome {
   readonly output: string
 }
 
-/** The variable KUBECONFIG always names the lab here, to prove that the script does not use it. */
+/** Runs the script. KUBECONFIG always names the test's API server, to prove that the script ignores this variable. */
 async function endToEnd(...args: readonly string[]): Promise<Outcome> {
   const PATH = `${dirname(kubernetesProgram('kubectl') ?? '')}:${process.env['PATH']}`
   const env = { PATH, HOME: place.lab.folder, KUBECONFIG: await place.lab.api.kubeconfig() }
@@ -52,24 +52,27 @@ async function killContainersOn(node: string): Promise<void> {
   for (const pod of pods.split(' ')) place.lab.nodes.pod(pod)?.container()?.signal('SIGKILL')
 }
 
-behaviour('without a kubeconfig, the CRDs or a new namespace, the script changes nothing', async () => {
-  const isRefused = async (outcome: Promise<Outcome>, reason: RegExp): Promise<void> => {
-    const { status, output } = await outcome
-    assert.match(output, reason)
-    assert.equal(status, 2)
-  }
-  const empty = join(place.lab.folder, 'empty')
-  writeFileSync(empty, '')
-  const before = await outsideNamespaces()
-  await isRefused(endToEnd('--skip', 'node'), /--kubeconfig: expected a file/)
-  await isRefused(endToEnd('--skip', 'node', '--kubeconfig', empty), /names no server/)
-  await isRefused(inLab(), /expected --restart-node COMMAND, or --skip node/)
-  await isRefused(inLab('--skip', 'node'), /does not serve the operator's kinds/)
-  assert.equal(await outsideNamespaces(), before)
-  await run('apply -f charts/matriarch-operator/crds/')
-  await run('wait --for=condition=Established --timeout=120s crd --all')
-  await isRefused(inLab('--skip', 'node', '--namespace', 'default'), /cannot create the namespace default/)
-})
+behaviour(
+  'the script refuses to run if it gets no kubeconfig, the CRDs are missing, or its namespace exists already',
+  async () => {
+    const isRefused = async (outcome: Promise<Outcome>, reason: RegExp): Promise<void> => {
+      const { status, output } = await outcome
+      assert.match(output, reason)
+      assert.equal(status, 2)
+    }
+    const empty = join(place.lab.folder, 'empty')
+    writeFileSync(empty, '')
+    const before = await outsideNamespaces()
+    await isRefused(endToEnd('--skip', 'node'), /--kubeconfig: expected a file/)
+    await isRefused(endToEnd('--skip', 'node', '--kubeconfig', empty), /names no server/)
+    await isRefused(inLab(), /expected --restart-node COMMAND, or --skip node/)
+    await isRefused(inLab('--skip', 'node'), /does not serve the operator's kinds/)
+    assert.equal(await outsideNamespaces(), before)
+    await run('apply -f charts/matriarch-operator/crds/')
+    await run('wait --for=condition=Established --timeout=120s crd --all')
+    await isRefused(inLab('--skip', 'node', '--namespace', 'default'), /cannot create the namespace default/)
+  },
+)
 
 behaviour('all steps of the script pass, except for the skipped memory step, and nothing stays behind', async () => {
   const before = await outsideNamespaces()
@@ -81,15 +84,26 @@ behaviour('all steps of the script pass, except for the skipped memory step, and
   assert.equal(await outsideNamespaces(), before)
 })
 
-behaviour("one lost row fails the script's step, and the namespace is kept", async () => {
-  const { status, output } = await withRestart('loses', async (node) => {
-    const primary = await run('get -n loses pg/orders -o=jsonpath={.status.currentPrimary}')
-    const id = /^acknowledged (\w+)$/m.exec(await run('logs -n loses writer'))?.[1]
-    const psql = ['psql', '-h', '/run/postgresql', '-U', 'postgres', '-XAtc', `DELETE FROM written WHERE id = '${id}'`]
-    assert.equal(await place.lab.container(primary).run(psql, 60_000), 'DELETE 1\n')
-    await killContainersOn(node)
-  })
-  assert.match(output, /node: FAILED: orders lacks 1 of \d+ acknowledged rows/)
-  assert.equal(status, 1)
-  assert.equal(await run('get namespace loses -o=name'), 'namespace/loses\n')
-})
+behaviour(
+  'if one acknowledged row is lost, the script fails that step, exits with 1 and keeps its namespace',
+  async () => {
+    const { status, output } = await withRestart('loses', async (node) => {
+      const primary = await run('get -n loses pg/orders -o=jsonpath={.status.currentPrimary}')
+      const id = /^acknowledged (\w+)$/m.exec(await run('logs -n loses writer'))?.[1]
+      const psql = [
+        'psql',
+        '-h',
+        '/run/postgresql',
+        '-U',
+        'postgres',
+        '-XAtc',
+        `DELETE FROM written WHERE id = '${id}'`,
+      ]
+      assert.equal(await place.lab.container(primary).run(psql, 60_000), 'DELETE 1\n')
+      await killContainersOn(node)
+    })
+    assert.match(output, /node: FAILED: orders lacks 1 of \d+ acknowledged rows/)
+    assert.equal(status, 1)
+    assert.equal(await run('get namespace loses -o=name'), 'namespace/loses\n')
+  },
+)

@@ -107,7 +107,7 @@ scenario(
 )
 
 scenario(
-  'a single member is drained in spite of a misspelt field, and a broken database does not keep other databases from being set up',
+  'the node of a one-member cluster can be drained although the manifest has a misspelt field, and a broken database does not keep others from being set up',
   async () => {
     const one = await create('one', { users: { app: ['nosuperuser'] }, databases: { 'my-db': 'app' } })
     await one.settled()

@@ -31,7 +31,7 @@ const shop = (): ManagedCluster => new ManagedCluster(place.lab, 'shop')
 const clients = (service: string): Clients => new Clients(place, shop(), { service, user: 'app', database: 'shop' })
 
 behaviour(
-  'the image has labels, names the extension that it lacks, and has no private key, no setuid file and no writable /etc/passwd',
+  'the image has OCI labels, lists the extension package that could not be installed, and has no private key, setuid file or writable /etc/passwd',
   async () => {
     const { configuration, image } = built
     assert.equal(configuration.User, '101:103')

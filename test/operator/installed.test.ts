@@ -41,26 +41,29 @@ const pullSecret = (name: string, namespace = 'default'): Promise<string> =>
 const each = (objects: string, path: string): Promise<string> =>
   run(`kubectl get ${objects} -o 'jsonpath={range .items[*]}{${path}};{end}'`)
 
-story('both operators of the chart get ready, and a missing pull secret is named until it exists', async () => {
-  const settings = 'settings.image_pull_secrets=registry,settings.logical_backup_docker_image=lab'
-  await run(
-    'kubectl create namespace postgres-operator && kubectl label nodes --all --overwrite kubernetes.io/os=linux',
-  )
-  await pullSecret('registry', 'postgres-operator')
-  await run(
-    `helm install ours charts/matriarch-operator -n postgres-operator --set image=lab,replicas=2,${settings} --wait`,
-  )
-  await run('kubectl create secret generic keys --from-literal=A=LEAK-secret')
-  await pullSecret('own')
-  const parameters = { 'app.key': 'LEAK-parameter', work_mem: '9MB' }
-  await applyCluster('orders', { ...SPEC, postgresql: { version: major(), parameters } })
-  await statusSays('orders', 'reason', /the image pull Secret registry is missing in the namespace default/)
-  await pullSecret('registry')
-  await running('orders')
-})
+story(
+  "the chart installs two operator replicas that get ready, and a cluster's status names a missing pull secret until it is created",
+  async () => {
+    const settings = 'settings.image_pull_secrets=registry,settings.logical_backup_docker_image=lab'
+    await run(
+      'kubectl create namespace postgres-operator && kubectl label nodes --all --overwrite kubernetes.io/os=linux',
+    )
+    await pullSecret('registry', 'postgres-operator')
+    await run(
+      `helm install ours charts/matriarch-operator -n postgres-operator --set image=lab,replicas=2,${settings} --wait`,
+    )
+    await run('kubectl create secret generic keys --from-literal=A=LEAK-secret')
+    await pullSecret('own')
+    const parameters = { 'app.key': 'LEAK-parameter', work_mem: '9MB' }
+    await applyCluster('orders', { ...SPEC, postgresql: { version: major(), parameters } })
+    await statusSays('orders', 'reason', /the image pull Secret registry is missing in the namespace default/)
+    await pullSecret('registry')
+    await running('orders')
+  },
+)
 
 story(
-  'all pods have the pull secrets, the labels and the node selector, and the Service leads to the leader alone',
+  "all pods have the configured pull secrets, labels and node selector, and the cluster's Service selects only the leader",
   async () => {
     const leader = await running('orders')
     assert.equal(await each('pods -l tier=gold', '.spec.imagePullSecrets[*].name'), 'own registry;'.repeat(3))
@@ -75,18 +78,21 @@ story(
   },
 )
 
-story('one operator reports the cluster in its metrics, and the other reports that it is not the leader', async () => {
-  const addresses = (await each('pods -n postgres-operator', '.status.podIP')).split(';').filter(Boolean)
-  const scrape = (address: string): Promise<string> =>
-    fetch(`http://${address}:8080/metrics`).then((answer) => answer.text())
-  const texts = await until('the cluster is ready', 60_000, async () => {
-    const all = (await sleep(500).then(() => Promise.all(addresses.map(scrape)))).join('')
-    return all.includes('{namespace="default",cluster="orders",condition="Ready"} 1') && all
-  })
-  assert.deepEqual(texts.match(/(?<=^matriarch_operator_leader )\d/gm)?.toSorted(), ['0', '1'])
-  assert.deepEqual(texts.match(/(?<=_clusters\{status="Running"\} )\d/g), ['1'])
-  assert.match(texts, /^matriarch_operator_reconciles_total [1-9]/m)
-})
+story(
+  'of two operator replicas, one reports the cluster in its metrics, and the other reports that it is not the leading operator',
+  async () => {
+    const addresses = (await each('pods -n postgres-operator', '.status.podIP')).split(';').filter(Boolean)
+    const scrape = (address: string): Promise<string> =>
+      fetch(`http://${address}:8080/metrics`).then((answer) => answer.text())
+    const texts = await until('the cluster is ready', 60_000, async () => {
+      const all = (await sleep(500).then(() => Promise.all(addresses.map(scrape)))).join('')
+      return all.includes('{namespace="default",cluster="orders",condition="Ready"} 1') && all
+    })
+    assert.deepEqual(texts.match(/(?<=^matriarch_operator_leader )\d/gm)?.toSorted(), ['0', '1'])
+    assert.deepEqual(texts.match(/(?<=_clusters\{status="Running"\} )\d/g), ['1'])
+    assert.match(texts, /^matriarch_operator_reconciles_total [1-9]/m)
+  },
+)
 
 /** The lab's nodes do not serve `kubectl exec`. This kubectl prints its arguments for that command, and the test runs them in the pod. */
 async function execOf(line: string): Promise<string | null> {

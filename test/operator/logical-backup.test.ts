@@ -119,7 +119,7 @@ behaviour('without a replica the primary is dumped, and only backups past their 
   assert.equal(now.length, before.length)
 })
 
-behaviour('a retention that is no duration is refused', async () => {
+behaviour('with a logicalBackupRetention that has no unit, the backup Job fails and says what it expects', async () => {
   await shop.change({ logicalBackupRetention: '14' })
   await shop.settled()
   assert.match(await backUp('refused'), /^Failed\n.*the retention is 14: expected hours, days/)

@@ -48,27 +48,30 @@ story(
   },
 )
 
-story('a deletion leaves nothing behind', async () => {
+story('deleting a cluster removes all the objects that the operator made for it', async () => {
   await run('kubectl delete pg orders')
   const kinds = 'statefulsets,deployments,services,secrets,configmaps,roles,rolebindings,pdb,networkpolicies'
   assert.equal(await run(`kubectl get ${kinds} -l cluster-name=orders -o name`), '')
 })
 
-story('without finalizers a deletion leaves the cluster, and an event has the command that removes it', async () => {
-  await run(
-    'helm upgrade ours charts/matriarch-operator -n ops --reuse-values --set settings.enable_finalizers=false --wait',
-  )
-  await applyCluster('left', {})
-  await running('left')
-  await run('kubectl delete pg left')
-  const message = await until('the event is there', 120_000, async () => {
-    await sleep(500)
-    return (
-      (await run("kubectl get events --field-selector reason=Leftovers -o 'jsonpath={.items[*].message}'")) || false
+story(
+  'with enable_finalizers off, deleting the postgresql object leaves its pods and other objects, and an event gives the command that removes them',
+  async () => {
+    await run(
+      'helm upgrade ours charts/matriarch-operator -n ops --reuse-values --set settings.enable_finalizers=false --wait',
     )
-  })
-  const remaining = (): Promise<string> => run('kubectl get sts,pods,pvc,svc,secrets,cm -l cluster-name=left -o name')
-  assert.match(await remaining(), /pod\/left-0.*pgdata-left-0/s)
-  await run(message.slice(message.indexOf('kubectl delete')))
-  assert.equal(await remaining(), '')
-})
+    await applyCluster('left', {})
+    await running('left')
+    await run('kubectl delete pg left')
+    const message = await until('the event is there', 120_000, async () => {
+      await sleep(500)
+      return (
+        (await run("kubectl get events --field-selector reason=Leftovers -o 'jsonpath={.items[*].message}'")) || false
+      )
+    })
+    const remaining = (): Promise<string> => run('kubectl get sts,pods,pvc,svc,secrets,cm -l cluster-name=left -o name')
+    assert.match(await remaining(), /pod\/left-0.*pgdata-left-0/s)
+    await run(message.slice(message.indexOf('kubectl delete')))
+    assert.equal(await remaining(), '')
+  },
+)

@@ -1,4 +1,4 @@
-// What happens to the nodes of a strict synchronous cluster, with Kubernetes' own controllers for nodes, endpoints and evictions.
+// Tests node faults on a cluster in strict synchronous mode, with Kubernetes' own controllers for nodes, endpoints and evictions.
 import assert from 'node:assert/strict'
 import { Clients } from '../harness/operator/clients.ts'
 import type { ManagedCluster } from '../harness/operator/managed-cluster.ts'
@@ -43,38 +43,44 @@ behaviour(
   },
 )
 
-behaviour("the synchronous standby moves out of the leader's zone, and no pod is replaced for that", async () => {
-  const leader = await shop.settled()
-  const standby = (): Promise<string | null> =>
-    shop.ask(leader, "SELECT application_name FROM pg_stat_replication WHERE sync_state = 'sync'")
-  const [near, before] = [await standby(), await uids(shop)]
-  const far = ['shop-0', 'shop-1', 'shop-2'].find((name) => name !== leader && name !== near) ?? ''
-  await run('label nodes --all topology.kubernetes.io/zone=east')
-  await run(`label node ${await nodeOf(far)} --overwrite topology.kubernetes.io/zone=west`)
-  // The annotation causes a reconcile, because the operator does not watch the labels of nodes.
-  await run('annotate pg/shop zones=labelled')
-  await becomes('the synchronous standby', standby, far)
-  await shows('pg/shop', conditionOf('NodesHealthy'), 'True')
-  assert.deepEqual(await uids(shop), before)
-})
+behaviour(
+  "if the synchronous standby is in the leader's zone, a replica in another zone takes over that role, and no pod is replaced",
+  async () => {
+    const leader = await shop.settled()
+    const standby = (): Promise<string | null> =>
+      shop.ask(leader, "SELECT application_name FROM pg_stat_replication WHERE sync_state = 'sync'")
+    const [near, before] = [await standby(), await uids(shop)]
+    const far = ['shop-0', 'shop-1', 'shop-2'].find((name) => name !== leader && name !== near) ?? ''
+    await run('label nodes --all topology.kubernetes.io/zone=east')
+    await run(`label node ${await nodeOf(far)} --overwrite topology.kubernetes.io/zone=west`)
+    // The annotation causes a reconcile, because the operator does not watch the labels of nodes.
+    await run('annotate pg/shop zones=labelled')
+    await becomes('the synchronous standby', standby, far)
+    await shows('pg/shop', conditionOf('NodesHealthy'), 'True')
+    assert.deepEqual(await uids(shop), before)
+  },
+)
 
-behaviour('the operator takes a pooler on a lost node out of its Service, and leaves the other one', async () => {
-  await shop.change({ enableConnectionPooler: true })
-  await shop.settled()
-  const ofOperator = await field('pods -n postgres-operator', '.items[*].spec.nodeName')
-  const pods = (await poolers()).split(' ')
-  const nodes = await Promise.all(pods.map(nodeOf))
-  const lost = pods[nodes.findIndex((node) => node !== ofOperator)] ?? ''
-  const pod = place.lab.nodes.pod(lost)
-  assert.ok(pod)
-  const heal = await place.lab.nodes.cutOff(pod)
-  await becomes('the events', () => run('events --for=postgresql/shop'), new RegExp(`PoolerLost .*${lost}`))
-  const served = (): Promise<string> => field('endpoints/shop-pooler', '.subsets[*].addresses[*].targetRef.name')
-  await becomes('the Service', served, new RegExp(`^(?!.*${lost}).*${pods.find((one) => one !== lost)}`))
-  await heal()
-  await shop.change({ enableConnectionPooler: false })
-  await shop.settled()
-})
+behaviour(
+  "the operator removes a pooler pod on a lost node from the pooler's Service, and keeps the other pooler pod in it",
+  async () => {
+    await shop.change({ enableConnectionPooler: true })
+    await shop.settled()
+    const ofOperator = await field('pods -n postgres-operator', '.items[*].spec.nodeName')
+    const pods = (await poolers()).split(' ')
+    const nodes = await Promise.all(pods.map(nodeOf))
+    const lost = pods[nodes.findIndex((node) => node !== ofOperator)] ?? ''
+    const pod = place.lab.nodes.pod(lost)
+    assert.ok(pod)
+    const heal = await place.lab.nodes.cutOff(pod)
+    await becomes('the events', () => run('events --for=postgresql/shop'), new RegExp(`PoolerLost .*${lost}`))
+    const served = (): Promise<string> => field('endpoints/shop-pooler', '.subsets[*].addresses[*].targetRef.name')
+    await becomes('the Service', served, new RegExp(`^(?!.*${lost}).*${pods.find((one) => one !== lost)}`))
+    await heal()
+    await shop.change({ enableConnectionPooler: false })
+    await shop.settled()
+  },
+)
 
 behaviour('a drain does not evict the last standby, and the status says why it waits', async () => {
   const leader = await shop.settled()

@@ -1,4 +1,4 @@
-// What the operator makes of manifests and settings. No PostgreSQL runs: clusters are stopped, or their pods idle.
+// Tests the objects that the operator creates from manifests and settings. No PostgreSQL runs: clusters are stopped, or their pods idle.
 import assert from 'node:assert/strict'
 import type { ManagedCluster } from '../harness/operator/managed-cluster.ts'
 import { startOperatorLab } from '../harness/operator/operator-lab.ts'
@@ -39,7 +39,7 @@ behaviour('load balancers are switched on and off, and the Services keep their a
 })
 
 behaviour(
-  'Services and the StatefulSet get the annotations of settings and manifest, and lose them again',
+  "Services and the StatefulSet get the annotations that the operator's settings and the manifest define, and lose those that are removed there",
   async () => {
     await configure({
       custom_service_annotations: 'site:north',
@@ -63,40 +63,46 @@ behaviour(
   },
 )
 
-behaviour('annotations that other controllers add stay, and cause no replacement', async () => {
-  await configure({ ignored_annotations: 'mesh-state' })
-  const cluster = await create('meshed', {})
-  const objects = 'sts/meshed svc/meshed pod/meshed-0'
-  await shows('pod/meshed-0', '.status.phase', 'Running')
-  const before = await field(objects, '.items[*].metadata.uid')
-  await run(`annotate ${objects} mesh-state=joined`)
-  await reconciled(cluster, { serviceAnnotations: { applied: 'again' } })
-  assert.equal(await field(objects, '.items[*].metadata.annotations.mesh-state'), 'joined joined joined')
-  assert.equal(await field(objects, '.items[*].metadata.uid'), before)
-  await run('delete pg/meshed')
-})
+behaviour(
+  'annotations that other controllers add to a StatefulSet, Service or pod are kept, and none of these objects is recreated',
+  async () => {
+    await configure({ ignored_annotations: 'mesh-state' })
+    const cluster = await create('meshed', {})
+    const objects = 'sts/meshed svc/meshed pod/meshed-0'
+    await shows('pod/meshed-0', '.status.phase', 'Running')
+    const before = await field(objects, '.items[*].metadata.uid')
+    await run(`annotate ${objects} mesh-state=joined`)
+    await reconciled(cluster, { serviceAnnotations: { applied: 'again' } })
+    assert.equal(await field(objects, '.items[*].metadata.annotations.mesh-state'), 'joined joined joined')
+    assert.equal(await field(objects, '.items[*].metadata.uid'), before)
+    await run('delete pg/meshed')
+  },
+)
 
-behaviour('a pod has the capabilities of the settings, and resources within their bounds', async () => {
-  await configure({
-    additional_pod_capabilities: 'SYS_NICE,CHOWN',
-    min_cpu_limit: '500m',
-    min_memory_limit: '400Mi',
-    max_memory_request: '300Mi',
-    set_memory_request_to_limit: 'true',
-  })
-  await create('bounded', {
-    resources: { requests: { cpu: '10m', memory: '50Mi' }, limits: { cpu: '100m', memory: '100Mi' } },
-  })
-  await shows('pod/bounded-0', '.status.phase', 'Running')
-  const container = async (path: string): Promise<unknown> =>
-    JSON.parse(await field('pod/bounded-0', `.spec.containers[0].${path}`))
-  assert.deepEqual(await container('securityContext.capabilities'), { add: ['SYS_NICE', 'CHOWN'], drop: ['ALL'] })
-  assert.deepEqual(await container('resources'), {
-    requests: { cpu: '10m', memory: '300Mi' },
-    limits: { cpu: '500m', memory: '400Mi' },
-  })
-  await run('delete pg/bounded')
-})
+behaviour(
+  "a pod gets the Linux capabilities from the operator's settings, and its CPU and memory are adjusted to the configured minimums and maximums",
+  async () => {
+    await configure({
+      additional_pod_capabilities: 'SYS_NICE,CHOWN',
+      min_cpu_limit: '500m',
+      min_memory_limit: '400Mi',
+      max_memory_request: '300Mi',
+      set_memory_request_to_limit: 'true',
+    })
+    await create('bounded', {
+      resources: { requests: { cpu: '10m', memory: '50Mi' }, limits: { cpu: '100m', memory: '100Mi' } },
+    })
+    await shows('pod/bounded-0', '.status.phase', 'Running')
+    const container = async (path: string): Promise<unknown> =>
+      JSON.parse(await field('pod/bounded-0', `.spec.containers[0].${path}`))
+    assert.deepEqual(await container('securityContext.capabilities'), { add: ['SYS_NICE', 'CHOWN'], drop: ['ALL'] })
+    assert.deepEqual(await container('resources'), {
+      requests: { cpu: '10m', memory: '300Mi' },
+      limits: { cpu: '500m', memory: '400Mi' },
+    })
+    await run('delete pg/bounded')
+  },
+)
 
 behaviour('the scheduler spreads the members over zones as the manifest demands', async () => {
   await configure({ enable_pod_antiaffinity: 'false' })
@@ -154,16 +160,23 @@ behaviour(
   },
 )
 
-behaviour('the CronJob of a logical backup follows manifest and settings', async () => {
-  await configure({ logical_backup_docker_image: 'registry.example/dump:1' })
-  const cluster = await create('dumped', { ...STOPPED, enableLogicalBackup: true, logicalBackupSchedule: '7 7 * * *' })
-  const [job, image] = ['cronjob/logical-backup-dumped', '.spec.jobTemplate.spec.template.spec.containers[0].image']
-  await shows(job, '.spec.schedule', '7 7 * * *')
-  await configure({ logical_backup_docker_image: 'registry.example/dump:2' })
-  await shows(job, image, 'registry.example/dump:2')
-  await reconciled(cluster, { enableLogicalBackup: false })
-  assert.equal(await partsOf('dumped', 'cronjob'), '')
-})
+behaviour(
+  "the CronJob of a logical backup takes its schedule from the manifest and its image from the operator's settings, and is deleted when disabled",
+  async () => {
+    await configure({ logical_backup_docker_image: 'registry.example/dump:1' })
+    const cluster = await create('dumped', {
+      ...STOPPED,
+      enableLogicalBackup: true,
+      logicalBackupSchedule: '7 7 * * *',
+    })
+    const [job, image] = ['cronjob/logical-backup-dumped', '.spec.jobTemplate.spec.template.spec.containers[0].image']
+    await shows(job, '.spec.schedule', '7 7 * * *')
+    await configure({ logical_backup_docker_image: 'registry.example/dump:2' })
+    await shows(job, image, 'registry.example/dump:2')
+    await reconciled(cluster, { enableLogicalBackup: false })
+    assert.equal(await partsOf('dumped', 'cronjob'), '')
+  },
+)
 
 const MISSPELT: Readonly<Record<string, object>> = {
   numberOfInstance: { numberOfInstance: 2 },
@@ -211,7 +224,7 @@ behaviour('a misspelt field at any depth is named in the status, and no pod or c
   await run('delete pg/typed')
 })
 
-behaviour('each deleted Service, Secret and budget of a cluster is created again', async () => {
+behaviour('a Service, Secret or PodDisruptionBudget of a cluster is created again if it is deleted', async () => {
   await create('pruned', { ...STOPPED, users: { app: [] } })
   await shows('pg/pruned', '.status.PostgresClusterStatus', 'Running')
   const objects = (await partsOf('pruned', 'svc,secret,pdb')).trim().split('\n')

@@ -127,7 +127,7 @@ behaviour("a takeOver time before production's last write does not let the resto
 const refresh = (backup: object = {}, timeout?: string): Promise<string> =>
   clone('copy', { s3, ...backup }, { s3_wal_path: 's3://backups/prod/orders' }, timeout)
 
-/** @returns the label of its backup */
+/** Waits until the clone in `pod` has made a backup. @returns the label of that backup */
 async function hasOwnBackup(pod: string): Promise<string> {
   await shows('pg/copy -n drill', conditionOf('LastBackupSucceeded'), 'True')
   await archive(pod, 'own')
@@ -152,7 +152,7 @@ behaviour('a clone that is created again with a new backup path takes a backup t
 })
 
 behaviour(
-  "a clone that is created again with an earlier clone's backup path may archive there only after takeOver, on an unused timeline",
+  "a clone that is created again with an earlier clone's backup path archives there only once takeOver is set, and on an unused timeline",
   async () => {
     const pod = await refresh()
     await isRefused(pod)
@@ -164,15 +164,18 @@ behaviour(
   },
 )
 
-behaviour('a clone that is created again with takeOver keeps the right to archive in a new pod', async () => {
-  const pod = await refresh({ path: 'second', takeOver: new Date().toISOString() })
-  labels.push(await hasOwnBackup(pod))
-  assert.equal(new Set(labels).size, 4, labels.join())
-  await run('delete pod copy-0 -n drill')
-  await becomes('the new pod', () => ask(pod, 'SELECT pg_is_in_recovery()'), 'f')
-  await archive(pod, 'restarted')
-  await remove('copy')
-})
+behaviour(
+  'a clone that has taken over a backup path with takeOver still archives there after its pod is replaced',
+  async () => {
+    const pod = await refresh({ path: 'second', takeOver: new Date().toISOString() })
+    labels.push(await hasOwnBackup(pod))
+    assert.equal(new Set(labels).size, 4, labels.join())
+    await run('delete pod copy-0 -n drill')
+    await becomes('the new pod', () => ask(pod, 'SELECT pg_is_in_recovery()'), 'f')
+    await archive(pod, 'restarted')
+    await remove('copy')
+  },
+)
 
 behaviour(
   "a clone takes over the backup path of a deleted clone without the 31-minute wait if the operator has seen that clone's pods end",
@@ -183,12 +186,15 @@ behaviour(
   },
 )
 
-behaviour('the repository of production is as it was, and each member restarts and archives', async () => {
-  assert.equal(await production(), untouched)
-  const before = await uids(orders)
-  await orders.change({ podAnnotations: { restarted: 'yes' } })
-  const leader = await replaced(orders, before)
-  await archive(leader, 'c')
-  for (const pod of ['orders-0', 'orders-1']) await becomes(`the rows of ${pod}`, () => ask(pod, NOTES), 'a b c')
-  await shows('pg/orders', conditionOf('RecoveryWindowIntact'), 'True')
-})
+behaviour(
+  "after the restore drill and the clones, production's backup repository is unchanged, and production still archives after a rolling restart",
+  async () => {
+    assert.equal(await production(), untouched)
+    const before = await uids(orders)
+    await orders.change({ podAnnotations: { restarted: 'yes' } })
+    const leader = await replaced(orders, before)
+    await archive(leader, 'c')
+    for (const pod of ['orders-0', 'orders-1']) await becomes(`the rows of ${pod}`, () => ask(pod, NOTES), 'a b c')
+    await shows('pg/orders', conditionOf('RecoveryWindowIntact'), 'True')
+  },
+)

@@ -52,7 +52,7 @@ const members = async (): Promise<readonly string[]> =>
 const unnoticed = (work: () => Promise<unknown>): Promise<void> => writers.unnoticed(work, { withLogins: true })
 const poolerAddress = async (): Promise<string> => (await shop.addresses('shop-pooler'))[0] ?? assert.fail('no pooler')
 
-/** An old pooler pod stays for as long as this client is connected. */
+/** Connects a client. A pooler pod that is being replaced keeps running for as long as such a client is connected. */
 async function connect(host: string, database: string): Promise<Client> {
   const login = { user: 'app', password: await shop.credential('app', 'password') }
   const client = new Client({ host, database, ...login, ssl: { rejectUnauthorized: false } }).on('error', () => {})
@@ -60,7 +60,7 @@ async function connect(host: string, database: string): Promise<Client> {
   return client
 }
 
-/** @returns the status with which each member answers a router */
+/** @returns for each member, the HTTP status of a request to `/routing` as the user `router` with this password */
 async function answersToRouter(password: string): Promise<readonly unknown[]> {
   const tls = { ca: await shop.secret('shop.rest', 'ca.crt'), servername: 'shop-pods' }
   const ask = (host: string): Promise<unknown> =>
@@ -71,40 +71,46 @@ async function answersToRouter(password: string): Promise<readonly unknown[]> {
   return Promise.all((await members()).map(ask))
 }
 
-behaviour("the routers' password changes while the REST API moves to TLS", async () => {
-  const old = await uids(shop)
-  await unnoticed(async () => {
-    await shop.change({ secureConnections: true })
-    await shop.editSecret('shop.agents', { 'router-password': 'first' })
-    await replaced(shop, old)
-    await poolersForgetOldPasswords(shop)
-  })
-  assert.deepEqual(await answersToRouter('first'), [200, 200])
-  assert.match(await field('pods -l=connection-pooler', '.items[0].spec.containers[0].env'), /https:/)
-})
-
-behaviour("the routers' password changes, through a restart of the operator and a second change", async () => {
-  const old = await uids(shop)
-  const lingering = await connect(await poolerAddress(), 'shop')
-  await unnoticed(async () => {
-    await shop.editSecret('shop.agents', { 'router-password': 'second' })
-    await shows('pg/shop', '.status.reason', /pod shop-pooler-\S+ lacks the new router-password/)
-    await run('delete pods --all -n postgres-operator')
-    await shop.change({ postgresql: { parameters: { work_mem: '9MB' } } })
-    await becomes('work_mem', async () => (await lingering.query('SHOW work_mem')).rows[0].work_mem, '9MB')
-    assert.deepEqual(await uids(shop), old)
-    await lingering.end()
-    await eventually('a member has it', async () => (await answersToRouter('second')).includes(200))
-    await shop.editSecret('shop.agents', { 'router-password': 'third\n' })
-    await replaced(shop, old)
-    await poolersForgetOldPasswords(shop)
-  })
-  assert.deepEqual(await answersToRouter('third\n'), [200, 200])
-  for (const password of ['first', 'second']) assert.deepEqual(await answersToRouter(password), [401, 401])
-})
+behaviour(
+  "the routers' REST API password can be changed while the REST API is switched to TLS, and clients see no error",
+  async () => {
+    const old = await uids(shop)
+    await unnoticed(async () => {
+      await shop.change({ secureConnections: true })
+      await shop.editSecret('shop.agents', { 'router-password': 'first' })
+      await replaced(shop, old)
+      await poolersForgetOldPasswords(shop)
+    })
+    assert.deepEqual(await answersToRouter('first'), [200, 200])
+    assert.match(await field('pods -l=connection-pooler', '.items[0].spec.containers[0].env'), /https:/)
+  },
+)
 
 behaviour(
-  "the old pooler follows a failover to a member that has restarted with the routers' new password",
+  "if the operator restarts during a change of the routers' password and the password changes again, only the last one works, and clients see no error",
+  async () => {
+    const old = await uids(shop)
+    const lingering = await connect(await poolerAddress(), 'shop')
+    await unnoticed(async () => {
+      await shop.editSecret('shop.agents', { 'router-password': 'second' })
+      await shows('pg/shop', '.status.reason', /pod shop-pooler-\S+ lacks the new router-password/)
+      await run('delete pods --all -n postgres-operator')
+      await shop.change({ postgresql: { parameters: { work_mem: '9MB' } } })
+      await becomes('work_mem', async () => (await lingering.query('SHOW work_mem')).rows[0].work_mem, '9MB')
+      assert.deepEqual(await uids(shop), old)
+      await lingering.end()
+      await eventually('a member has it', async () => (await answersToRouter('second')).includes(200))
+      await shop.editSecret('shop.agents', { 'router-password': 'third\n' })
+      await replaced(shop, old)
+      await poolersForgetOldPasswords(shop)
+    })
+    assert.deepEqual(await answersToRouter('third\n'), [200, 200])
+    for (const password of ['first', 'second']) assert.deepEqual(await answersToRouter(password), [401, 401])
+  },
+)
+
+behaviour(
+  "a pooler pod that still has the routers' old password follows a failover to a member that has restarted with the new password",
   async () => {
     const [old, leader] = [await uids(shop), await shop.settled()]
     const lingering = await connect(await poolerAddress(), 'shop')
@@ -154,18 +160,21 @@ behaviour('the pooler gets another user with another password, and its old pod s
   assert(await shop.admits(await shop.settled(), 'pooler2', 'new-pooler'))
 })
 
-behaviour('deleted Secrets come back, another username in them has no effect, and no pod is replaced', async () => {
-  const names = ['shop.agents', ...['postgres', 'standby', 'postgres_exporter'].map((user) => shop.secretOf(user))]
-  const ofPooler = shop.secretOf('pooler2')
-  const secrets = `secrets ${names.join(' ')}`
-  const [data, ...pods] = [await field(secrets, '.items[*].data'), await uids(shop), await poolers()]
-  await run(`delete ${secrets} ${ofPooler}`)
-  await shows(secrets, '.items[*].data', data)
-  await becomes("the pooler's password", () => shop.credential('pooler2', 'password'), 'new-pooler')
-  for (const name of [...names, ofPooler]) await shop.editSecret(name, { username: 'other' })
-  await shop.change({ postgresql: { parameters: { work_mem: '10MB' } } })
-  const leader = await shop.settled()
-  assert.equal(await shop.ask(leader, 'SHOW work_mem'), '10MB')
-  assert.equal(await shop.ask(leader, "SELECT to_regrole('other')"), '')
-  assert.deepEqual([await uids(shop), await poolers()], pods)
-})
+behaviour(
+  'deleted Secrets are recreated with the same passwords, changing their username has no effect, and no pod is replaced',
+  async () => {
+    const names = ['shop.agents', ...['postgres', 'standby', 'postgres_exporter'].map((user) => shop.secretOf(user))]
+    const ofPooler = shop.secretOf('pooler2')
+    const secrets = `secrets ${names.join(' ')}`
+    const [data, ...pods] = [await field(secrets, '.items[*].data'), await uids(shop), await poolers()]
+    await run(`delete ${secrets} ${ofPooler}`)
+    await shows(secrets, '.items[*].data', data)
+    await becomes("the pooler's password", () => shop.credential('pooler2', 'password'), 'new-pooler')
+    for (const name of [...names, ofPooler]) await shop.editSecret(name, { username: 'other' })
+    await shop.change({ postgresql: { parameters: { work_mem: '10MB' } } })
+    const leader = await shop.settled()
+    assert.equal(await shop.ask(leader, 'SHOW work_mem'), '10MB')
+    assert.equal(await shop.ask(leader, "SELECT to_regrole('other')"), '')
+    assert.deepEqual([await uids(shop), await poolers()], pods)
+  },
+)

@@ -22,18 +22,21 @@ useOperator({
   },
 })
 
-behaviour('a member with a PgBouncer from 1.23 on ends although a client stays connected', async () => {
-  await (await create('shop', { env: [{ name: 'PGBOUNCER_CONFIGURATION', value: CONFIGURATION }] })).settled()
-  const container = place.lab.container('shop-0')
-  const version = await container.run(['pgbouncer', '--version'], 30_000)
-  assert(Number(/ 1\.(\d+)/.exec(version ?? '')?.[1]) >= 23, String(version))
-  const host = await field('pod/shop-0', '.status.podIP')
-  const client = new Client({ host, port: 6432, user: 'postgres', database: 'postgres', ssl: false })
-  client.on('error', () => {})
-  await client.connect()
-  await client.query('SELECT')
-  await run('delete pod shop-0 --wait=false')
-  await eventually('the container has ended', async () => container.exit !== null)
-  await client.end()
-  assert.equal(container.exit?.code, 0)
-})
+behaviour(
+  "a member's container that runs PgBouncer 1.23 or later exits cleanly when its pod is deleted, although a client stays connected",
+  async () => {
+    await (await create('shop', { env: [{ name: 'PGBOUNCER_CONFIGURATION', value: CONFIGURATION }] })).settled()
+    const container = place.lab.container('shop-0')
+    const version = await container.run(['pgbouncer', '--version'], 30_000)
+    assert(Number(/ 1\.(\d+)/.exec(version ?? '')?.[1]) >= 23, String(version))
+    const host = await field('pod/shop-0', '.status.podIP')
+    const client = new Client({ host, port: 6432, user: 'postgres', database: 'postgres', ssl: false })
+    client.on('error', () => {})
+    await client.connect()
+    await client.query('SELECT')
+    await run('delete pod shop-0 --wait=false')
+    await eventually('the container has ended', async () => container.exit !== null)
+    await client.end()
+    assert.equal(container.exit?.code, 0)
+  },
+)

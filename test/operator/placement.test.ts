@@ -1,4 +1,4 @@
-// Where the members of a running cluster are placed, by the real scheduler.
+// Tests on which nodes the real Kubernetes scheduler places the members of a running cluster.
 import assert from 'node:assert/strict'
 import type { ManagedCluster } from '../harness/operator/managed-cluster.ts'
 import {

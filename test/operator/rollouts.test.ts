@@ -1,4 +1,4 @@
-// Changes to one running cluster of two members.
+// Tests changes to the manifest and to the operator's settings on one running cluster of two members.
 import assert from 'node:assert/strict'
 import { Clients } from '../harness/operator/clients.ts'
 import type { ManagedCluster } from '../harness/operator/managed-cluster.ts'
@@ -45,20 +45,23 @@ behaviour('timing, synchronous mode and permanent slots follow the manifest, and
   assert.deepEqual(await uids(shop), old)
 })
 
-behaviour('a cluster grows to three members and shrinks again, and keeps the claim of the third', async () => {
-  const leader = await shop.settled()
-  const streaming = "SELECT count(*) FROM pg_stat_replication WHERE state = 'streaming'"
-  await shop.change({ numberOfInstances: 3 })
-  await shop.settled()
-  assert.equal(await shop.ask(leader, streaming), '2')
-  await shop.change({ numberOfInstances: 2 })
-  await shop.settled()
-  assert.equal(await shop.ask(leader, streaming), '1')
-  assert.equal(await field('pvc', '.items[*].metadata.name'), 'pgdata-shop-0 pgdata-shop-1 pgdata-shop-2')
-})
+behaviour(
+  "a cluster grows to three members and shrinks again, and the third member's PersistentVolumeClaim is kept",
+  async () => {
+    const leader = await shop.settled()
+    const streaming = "SELECT count(*) FROM pg_stat_replication WHERE state = 'streaming'"
+    await shop.change({ numberOfInstances: 3 })
+    await shop.settled()
+    assert.equal(await shop.ask(leader, streaming), '2')
+    await shop.change({ numberOfInstances: 2 })
+    await shop.settled()
+    assert.equal(await shop.ask(leader, streaming), '1')
+    assert.equal(await field('pvc', '.items[*].metadata.name'), 'pgdata-shop-0 pgdata-shop-1 pgdata-shop-2')
+  },
+)
 
 behaviour(
-  "the rolling update flag on the leader's pod causes a switchover, and only that pod is replaced",
+  "the annotation that requests a rolling update, set on the leader's pod, causes a switchover, and only that pod is replaced",
   async () => {
     const leader = await shop.settled()
     const [old, kept] = [
@@ -73,7 +76,7 @@ behaviour(
 )
 
 behaviour(
-  'a rolling update waits for a replica that does not come back, says so, and is finished by the next operator',
+  'a rolling update waits for a replica that does not get ready, reports this, and is finished after a restart of the operator',
   async () => {
     const [leader, old] = [await shop.settled(), await uids(shop)]
     const replica = otherThan(leader)
@@ -133,25 +136,28 @@ behaviour('a new image in the settings waits for the maintenance window', async 
   await replaced(shop, old)
 })
 
-behaviour('a pooler Deployment that exists already is taken over, scaled, exposed and removed', async () => {
-  const labels = { application: 'db-connection-pooler', 'connection-pooler': 'shop-pooler' }
-  const matchLabels = { ...labels, 'cluster-name': 'shop' }
-  const containers = [{ name: 'handmade', image: 'other', command: ['false'] }]
-  const template = { metadata: { labels: matchLabels }, spec: { serviceAccountName: 'missing', containers } }
-  const deployment = { metadata: { name: 'shop-pooler', labels }, spec: { selector: { matchLabels }, template } }
-  await place.lab.apply(JSON.stringify({ apiVersion: 'apps/v1', kind: 'Deployment', ...deployment }))
-  await shop.change({ enableConnectionPooler: true, connectionPooler: { numberOfInstances: 1 } })
-  await shows('pg/shop', '.status.observedGeneration', String((await shop.read()).metadata.generation))
-  assert.equal(await field('deploy/shop-pooler', '.spec.template.spec.containers[*].name'), 'connection-pooler')
-  await shows('deploy/shop-pooler', '.status.readyReplicas', '1')
-  const clients = new Clients(place, shop, { service: 'shop-pooler', user: 'app', database: 'shop' })
-  await becomes('the user', () => clients.ask('SELECT current_user'), 'app')
-  await shop.change({ connectionPooler: { numberOfInstances: 2 }, enableMasterPoolerLoadBalancer: true })
-  await shows('deploy/shop-pooler', '.status.readyReplicas', '2')
-  assert.equal(await field('svc/shop-pooler', '.spec.type'), 'LoadBalancer')
-  await shop.change({ enableConnectionPooler: false })
-  await becomes('what is left', () => run('get deploy,pods,svc,pdb -o=name'), /^(?!.*pooler)/s)
-})
+behaviour(
+  'the operator adopts a pooler Deployment that exists already, and then scales, exposes and removes it as the manifest says',
+  async () => {
+    const labels = { application: 'db-connection-pooler', 'connection-pooler': 'shop-pooler' }
+    const matchLabels = { ...labels, 'cluster-name': 'shop' }
+    const containers = [{ name: 'handmade', image: 'other', command: ['false'] }]
+    const template = { metadata: { labels: matchLabels }, spec: { serviceAccountName: 'missing', containers } }
+    const deployment = { metadata: { name: 'shop-pooler', labels }, spec: { selector: { matchLabels }, template } }
+    await place.lab.apply(JSON.stringify({ apiVersion: 'apps/v1', kind: 'Deployment', ...deployment }))
+    await shop.change({ enableConnectionPooler: true, connectionPooler: { numberOfInstances: 1 } })
+    await shows('pg/shop', '.status.observedGeneration', String((await shop.read()).metadata.generation))
+    assert.equal(await field('deploy/shop-pooler', '.spec.template.spec.containers[*].name'), 'connection-pooler')
+    await shows('deploy/shop-pooler', '.status.readyReplicas', '1')
+    const clients = new Clients(place, shop, { service: 'shop-pooler', user: 'app', database: 'shop' })
+    await becomes('the user', () => clients.ask('SELECT current_user'), 'app')
+    await shop.change({ connectionPooler: { numberOfInstances: 2 }, enableMasterPoolerLoadBalancer: true })
+    await shows('deploy/shop-pooler', '.status.readyReplicas', '2')
+    assert.equal(await field('svc/shop-pooler', '.spec.type'), 'LoadBalancer')
+    await shop.change({ enableConnectionPooler: false })
+    await becomes('what is left', () => run('get deploy,pods,svc,pdb -o=name'), /^(?!.*pooler)/s)
+  },
+)
 
 behaviour('a rolling update of the pooler that is stuck shows in the status, while the old pod serves', async () => {
   await shop.change({ enableConnectionPooler: true, connectionPooler: { numberOfInstances: 1 } })

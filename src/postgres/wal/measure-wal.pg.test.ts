@@ -19,7 +19,7 @@ const SETTINGS: MemberChanges = {
 
 let primary: TestMember
 let standby: TestMember
-/** What the standby has received, which is all that the primary wrote. */
+/** The end of the primary's WAL, all of which the standby has received. */
 let end: Lsn
 let middleSegment: string
 
@@ -49,12 +49,12 @@ before(async () => {
 })
 after(() => herd.removeAll())
 
-test('a crashed standby is measured at exactly the position that it had received', async () => {
+test('measureWal on a crashed standby returns exactly the LSN up to which the standby had received WAL', async () => {
   const { lsn, timeline, damage } = (await standby.recovery.measureWal(null, never)) ?? {}
   assert.deepEqual({ lsn, timeline, damage }, { lsn: end, timeline: 1, damage: null })
 })
 
-test('a restarted standby reports less WAL than it has, so its WAL is measured while it replays', async () => {
+test('a restarted standby that is still replaying reports an LSN below the end of its WAL, and measureWal returns the true end', async () => {
   assert.equal(await standby.lifecycle.follow(ALONE, never), 'running')
   const look = await standby.sql.look(never)
   assert.ok(look.kind === 'observed')
@@ -63,7 +63,7 @@ test('a restarted standby reports less WAL than it has, so its WAL is measured w
   assert.equal((await standby.recovery.measureWal(look.observation.replayedLsn, never))?.lsn, end)
 })
 
-test('a missing or damaged segment is told apart from the end of the WAL', async () => {
+test('measureWal reports a missing or corrupt segment as damage, and does not mistake it for the end of the WAL', async () => {
   const intact = await primary.recovery.measureWal(null, never)
   assert.ok(intact && intact.damage === null && intact.lsn >= end)
   const path = join(primary.dataDir, 'pg_wal', middleSegment)
@@ -82,7 +82,7 @@ test('a missing or damaged segment is told apart from the end of the WAL', async
   assert.equal(damaged.pagesEnd, damaged.lsn)
 })
 
-test('a standby that has replayed all its WAL shows the measured end, without any upstream', async () => {
+test('a standby without an upstream that has replayed all its WAL reports the same end LSN that measureWal found before its start', async () => {
   const measured = await primary.recovery.measureWal(null, never)
   assert.equal(await primary.lifecycle.follow(ALONE, never), 'running')
   let shown: Lsn | null = null
@@ -94,7 +94,7 @@ test('a standby that has replayed all its WAL shows the measured end, without an
   assert.equal(shown, measured?.lsn)
 })
 
-test('single-user recovery adds WAL, which is why the WAL is measured first', async () => {
+test('crash recovery in single-user mode writes WAL, so measureWal returns a higher LSN after it than before', async () => {
   const other = await herd.primary('node-3', SETTINGS)
   await other.lifecycle.stop(CRASH, never)
   const crashed = await other.recovery.measureWal(null, never)
@@ -103,7 +103,7 @@ test('single-user recovery adds WAL, which is why the WAL is measured first', as
   assert.ok(crashed && recovered && recovered.lsn > crashed.lsn && recovered.damage === null)
 })
 
-test('a crash amid many subtransactions is detected, because that server would accept no connection as a standby', async () => {
+test('after a crash in a transaction with 70 subtransactions, measureWal correctly predicts that the server would accept no connection as a standby', async () => {
   const other = await herd.primary('node-4', SETTINGS)
   assert.equal((await other.recovery.measureWal(null, never))?.opensAsStandby, true)
   for (const sql of ['CREATE TABLE public.batch (id int)', 'BEGIN']) await other.ask(sql)
@@ -117,9 +117,10 @@ test('a crash amid many subtransactions is detected, because that server would a
   assert.equal((await other.sql.look(never)).kind, 'unreachable')
 })
 
-test('the pages of a torn record are told apart from the unused rest of a segment', async () => {
+test('if the last record is only partly written, measureWal returns both the end of the complete records and the end of the written pages', async () => {
   const other = await herd.primary('node-5', SETTINGS)
-  // One statement, because between two a catalog lookup or the background writer may write a record.
+  // The segment switch and the message are one statement, because between two statements a catalog lookup or the background writer may write a
+  // record.
   const emitted = await other.ask(
     "SELECT pg_logical_emit_message(true, 'test', repeat('x', 100000))::text FROM pg_switch_wal()",
   )

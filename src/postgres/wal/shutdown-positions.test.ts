@@ -31,14 +31,14 @@ function waldump(records: Readonly<Record<string, string>>): Commands {
 const positions = (records: Readonly<Record<string, string>>, control: ControlData | null = CONTROL) =>
   shutdownPositions(waldump(records), '/d', control, new AbortController().signal)
 
-test('if a segment switch precedes the shutdown checkpoint, its position is returned as previous', async () => {
+test('if a segment switch precedes the shutdown checkpoint, the field "previous" is the LSN of the switch record', async () => {
   assert.deepEqual(await positions({ '0/3000028': CHECKPOINT, '0/20001A8': SWITCH }), {
     checkpoint: 0x3000028,
     previous: 0x20001a8,
   })
 })
 
-test('without a segment switch, previous is the position of the shutdown checkpoint itself', async () => {
+test('if no segment switch precedes the shutdown checkpoint, the field "previous" is the LSN of the checkpoint itself', async () => {
   for (const before of [COMMIT, ''])
     assert.deepEqual(await positions({ '0/3000028': CHECKPOINT, '0/20001A8': before }), {
       checkpoint: 0x3000028,
@@ -46,7 +46,7 @@ test('without a segment switch, previous is the position of the shutdown checkpo
     })
 })
 
-test('a checkpoint in the middle of a segment needs no pg_waldump', async () => {
+test('if the shutdown checkpoint is in the middle of a segment, its LSN is taken from the control file without running pg_waldump', async () => {
   const checkpoint = 0x3000100 as Lsn
   assert.deepEqual(await positions({}, { ...CONTROL, checkpointLsn: checkpoint }), { checkpoint, previous: checkpoint })
 })

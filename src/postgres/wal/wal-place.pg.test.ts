@@ -30,7 +30,7 @@ const problem = (member: TestMember, code: string): string =>
 
 const placesIn = async (disk: string): Promise<string[]> => (await readdir(disk)).map((name) => join(disk, name))
 
-/** @returns its `wal_dir` */
+/** Creates a directory that stands for a WAL disk, and makes it the member's `wal_dir`. @returns its path */
 async function addDisk(member: TestMember): Promise<string> {
   const walDir = join(member.root, 'disk')
   await mkdir(walDir, { recursive: true })
@@ -38,7 +38,7 @@ async function addDisk(member: TestMember): Promise<string> {
   return walDir
 }
 
-test('a wal_dir that is missing is not created, and PostgreSQL starts with its WAL where it is', async () => {
+test('a configured wal_dir that does not exist is reported and not created, and PostgreSQL starts with pg_wal in the data directory', async () => {
   const walDir = join(primary.root, 'unmounted')
   primary.change({ postgresql: { walDir } })
   await crash(primary)
@@ -47,7 +47,7 @@ test('a wal_dir that is missing is not created, and PostgreSQL starts with its W
   assert.ok(!(await exists(walDir)))
 })
 
-test('commits that are only in the WAL survive a move that is cut off after any step', async () => {
+test('commits that are only in the WAL survive if the move of pg_wal to wal_dir is interrupted after any of its steps', async () => {
   const disk = await addDisk(primary)
   const place = join(disk, 'pg_wal-00000000')
   const wal = walOf(primary)
@@ -80,10 +80,10 @@ test('commits that are only in the WAL survive a move that is cut off after any 
   }
 })
 
-test('a replica with data and WAL on two disks recovers from the loss of either and is rewound, and nothing on the remaining disk is deleted', async () => {
+test('with data and WAL on separate disks, a replica is copied anew after losing either disk without deleting WAL on the other, and a rewind keeps the pg_wal link', async () => {
   const replica = await herd.member('node-2')
   const disk = await addDisk(replica)
-  /** @returns where its WAL is */
+  /** Makes a new copy for the replica and starts it. @returns the target of its `pg_wal` link */
   const copy = async (): Promise<string> => {
     assert.ok(await replica.copies.make({ source: primary.upstream }, never), replica.log.lines.join('\n'))
     const place = await readlink(walOf(replica))
@@ -131,7 +131,7 @@ test('a replica with data and WAL on two disks recovers from the loss of either 
   assert.equal(await readlink(walOf(primary)), ofPrimary)
 })
 
-test('if moving the data aside is cut off after their WAL was renamed, the next attempt keeps that WAL', async () => {
+test('if moving a data directory aside is interrupted after its linked WAL directory was renamed, the next attempt keeps that WAL', async () => {
   await crash(primary)
   const place = await readlink(walOf(primary))
   const names = await readdir(place)

@@ -14,7 +14,7 @@ const never = new AbortController().signal
 
 before(leaveRoot)
 
-test('a primary lists the buffers of all databases, leaves nothing behind, and scans again only when the buffers change', async (t) => {
+test('a primary lists the blocks in shared_buffers for all databases, leaves no function in the catalog, and does not rescan while the buffers are unchanged', async (t) => {
   const cluster = await newCluster()
   await cluster.configure("autovacuum = off\nshared_buffers = 32MB\ndynamic_library_path = '/nonexistent'\n")
   await cluster.start()
@@ -82,6 +82,6 @@ test('a primary lists the buffers of all databases, leaves nothing behind, and s
 
   const scans = t.mock.method(sql, 'rolledBack')
   for (let i = 0; i < 5; i += 1) await anHourLater()
-  // PostgreSQL may report the last new buffers late.
+  // One scan is allowed, because PostgreSQL's statistics may count the most recently allocated buffers late.
   assert.ok(scans.mock.callCount() <= 1)
 })

@@ -38,14 +38,14 @@ function hot(files: Readonly<Record<string, readonly number[]>>): HotBlocks {
   return { blockBytes: BLOCK, blocks: Object.values(files).flat().length, files: listed }
 }
 
-/** Time stands still except in sleeps, and each batch of reads takes `batchMs` and gets `batchBytes` from the disk. */
+/** A page cache with a fake clock and a fake I/O counter. Each batch of reads appears to take `batchMs` and to read `batchBytes` from the disk. */
 function standby(batchBytes = 0, batchMs = 0) {
   const seen = { pausedMs: 0, looks: 0, nows: 0 }
   const now = (): Instant => (seen.nows++ * batchMs) as Instant
   const sleep = async (ms: number): Promise<void> => void (seen.pausedMs += ms)
   const cache = new PageCache({ ...systemClock, now, sleep }, () => seen.looks++ * batchBytes)
   const { signal } = new AbortController()
-  /** @returns the number of batches */
+  /** Runs one round of loading `blocks` into the page cache. @returns the number of batches of reads */
   const load = async (blocks: HotBlocks, changes: Partial<Loading> = {}): Promise<number> => {
     const before = seen.looks
     await cache.load(blocks, { dataDir, roomBytes: 1e9, pace: STEADY, goesOn: () => true, signal, ...changes })
@@ -79,7 +79,7 @@ test('the block ranges to read are sorted, cover exactly the wanted blocks, and 
   )
 })
 
-test('a list of hot blocks names relation files and nothing else', () => {
+test('a list of hot blocks is rejected if it has a path that is not a relation file, a malformed bitmap or an invalid block size', () => {
   const parse = (path: string, bitmap = 'AAAAAAAAAAE=', size = BLOCK) =>
     parseHotBlocks(JSON.stringify({ block_size: size, blocks: 1, files: [[path, bitmap]] }))
   assert.deepEqual(parse('base/5/1'), hot({ 1: [0] }))
@@ -90,7 +90,7 @@ test('a list of hot blocks names relation files and nothing else', () => {
   assert.equal(parseHotBlocks('{"state": "running"}'), null)
 })
 
-test('reads from the disk are limited in bytes and in reads per second, and cached reads only in their share of the time', async () => {
+test('loading pauses to limit the bytes and reads per second from the disk; for blocks that are already cached it only limits the share of time spent reading', async () => {
   const pausedMs = async (blocks: readonly number[], batchBytes: number, batchMs: number): Promise<number> => {
     const { seen, load } = standby(batchBytes, batchMs)
     await load(hot({ 1: blocks }))
@@ -102,7 +102,7 @@ test('reads from the disk are limited in bytes and in reads per second, and cach
   assert.equal(await pausedMs(range(1024), 0, 0), 0)
 })
 
-test('new blocks are read before the old ones are read again', async () => {
+test('when the list of hot blocks grows, the added blocks are read before those that were loaded earlier are read again', async () => {
   const { cache, seen, load } = standby()
   assert.equal(await load(hot({ 1: range(1024) })), 2)
   const more = hot({ 1: range(1024), 2: range(512) })
@@ -112,21 +112,21 @@ test('new blocks are read before the old ones are read again', async () => {
   assert.equal(cache.activeBytes, 1024 * BLOCK)
 })
 
-test('a round that finds its blocks evicted no longer counts the rest as warm', async () => {
+test('if blocks that were loaded earlier have to be read from the disk again, those not yet read again no longer count as cached', async () => {
   const { cache, seen, load } = standby(512 * BLOCK)
   await load(hot({ 1: range(1024) }))
   await load(hot({ 1: range(1024) }), { goesOn: () => seen.looks < 6 })
   assert.equal(cache.warmth.ratio, 0.5)
 })
 
-test('a round that is stopped reads no further, and reports how far it got', async () => {
+test('a round of loading that is stopped reads no further, and reports the share of the hot blocks that it has loaded', async () => {
   const { cache, seen, load } = standby()
   assert.equal(cache.warmth.ratio, null)
   assert.equal(await load(hot({ 1: range(1024), 2: range(1024) }), { goesOn: () => seen.looks === 0 }), 1)
   assert.equal(cache.warmth.ratio, 0.25)
 })
 
-test('with too little memory the most used files come first', async () => {
+test('if the hot blocks do not fit into the spare memory, only the most used files are loaded, and the shortage is reported', async () => {
   const { cache, load } = standby()
   assert.equal(await load(hot({ 2: range(512), 1: range(1024), 3: range(512) }), { roomBytes: 1024 * BLOCK }), 2)
   assert.deepEqual(cache.warmth, {
@@ -135,7 +135,7 @@ test('with too little memory the most used files come first', async () => {
   })
 })
 
-test('dropped and truncated tables are skipped, and other errors keep their text', async () => {
+test('hot blocks of dropped or truncated tables are skipped, and any other read error is thrown with its original message', async () => {
   const { cache, load } = standby()
   await load(hot({ 3: range(512), 1: [0, 5000] }))
   assert.equal(cache.warmth.ratio, 1)

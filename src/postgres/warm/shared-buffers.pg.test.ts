@@ -38,7 +38,7 @@ after(async () => {
   await primary?.remove()
 })
 
-/** @param bits the hot blocks of each stretch of 32 */
+/** Builds the hot-block list of a file with `stretches` groups of 32 blocks. @param bits a bitmap of the blocks that are hot in each group */
 function hot(path: string, stretches: number, bits = 0xffffffff): HotFile {
   const entries = Buffer.alloc(8 * stretches)
   for (let stretch = 0; stretch < stretches; stretch += 1) {
@@ -59,7 +59,10 @@ async function replayed(): Promise<void> {
   )
 }
 
-/** A slow machine must not cancel the calls. @param afterCall runs between two statements of a session */
+/**
+ * Prewarms `files` without the usual statement timeout, which a slow machine could exceed.
+ * @param afterCall runs after each statement that has parameters, such as a call of pg_prewarm
+ */
 function run(files: readonly HotFile[], afterCall = async (): Promise<void> => {}): Promise<Prewarmed> {
   const session = (database?: string): SqlConnection => {
     const connection = below.sql.warmingSession(`${PREWARM_OPTIONS} -c statement_timeout=0`, database)

@@ -15,7 +15,7 @@ import { type Held, Pooler } from './pooler.ts'
 
 const skip = spawnSync('pgbouncer', ['--version']).status === 0 ? false : 'pgbouncer is not installed'
 
-/** The source of a router process that holds the clients, and then does nothing more. */
+/** The source code of a router process that makes PgBouncer hold (pause) its clients, and then idles. */
 const HOLDING = `
 const { Pooler } = await import(${JSON.stringify(new URL('./pooler.js', import.meta.url).href)})
 const { systemClock } = await import(${JSON.stringify(new URL('../../system/clock.js', import.meta.url).href)})
@@ -134,7 +134,7 @@ test('sending read-only clients to another server logs no error', { skip }, asyn
   one.close()
 })
 
-test('if server_login_retry is changed just after clients were released, the router does not overwrite it with the old value', {
+test('the router restores server_login_retry shortly after it releases the clients, but not if the setting was changed in the meantime', {
   skip,
 }, async () => {
   let endPause = (): void => {}
@@ -144,7 +144,7 @@ test('if server_login_retry is changed just after clients were released, the rou
   const one = new Pooler(pooler.config, { clock: { ...systemClock, sleep: () => pause }, log: new LogBook() })
   const console = await Console.open(pooler.config.socket)
   const retry = async () => setting(await console.ask('SHOW CONFIG'), 'server_login_retry')
-  // Each `lead` of an earlier test restores `server_login_retry` after a second, and would race with this test.
+  // Each call of `lead()` in an earlier test restores `server_login_retry` after a second, and would race with this test.
   await sleep(2500)
   await until('earlier tests have set it back', async () => (await retry()) === '0.1')
   await one.lead(targetOf(primary))
@@ -157,7 +157,9 @@ test('if server_login_retry is changed just after clients were released, the rou
   one.close()
 })
 
-test('clients wait during a hold, and continue when they are released', { skip }, async () => {
+test('a query waits while the router holds the clients with PAUSE, and completes when the router releases them', {
+  skip,
+}, async () => {
   const one = await client()
   await one.query('SELECT 1')
   assert.deepEqual(await pooler.hold({ because: 'test', answerMs: 1000, limitMs: 5000 }), { outcome: 'held', open: 0 })
@@ -172,7 +174,9 @@ test('clients wait during a hold, and continue when they are released', { skip }
   await one.end()
 })
 
-test('a transaction that does not end is reported in time, and the other clients still wait', { skip }, async () => {
+test('if a transaction stays open during a hold, the hold answers "busy" with the number of open transactions, and other clients continue after the release', {
+  skip,
+}, async () => {
   const [open, other] = [await client(), await client()]
   await open.query('BEGIN; SELECT 1')
   assert.deepEqual(await holdBriefly(), { outcome: 'busy', open: 1 })
@@ -183,7 +187,7 @@ test('a transaction that does not end is reported in time, and the other clients
   await Promise.all([open.end(), other.end()])
 })
 
-test('clients are released even if the order to release them comes before their hold has taken effect', {
+test('clients are released even if the router is asked to release them before its hold has taken effect', {
   skip,
   timeout: 60_000,
 }, async () => {
@@ -195,7 +199,9 @@ test('clients are released even if the order to release them comes before their 
   await one.end()
 })
 
-test('clients go from one server to the next without an error', { skip }, async () => {
+test('when the router points PgBouncer at another server, connected clients move to that server without an error', {
+  skip,
+}, async () => {
   const errors: unknown[] = []
   let last = 0
   const over = new AbortController()
@@ -250,7 +256,7 @@ test('held clients continue some seconds after their router was killed, if no ne
   await one.end()
 })
 
-/** Lists the dead man's switches that would resume this pooler later. */
+/** Lists the PIDs of the dead man's switches: helper processes that resume this PgBouncer if its router dies during a hold. */
 const thoseThatLetGo = (): readonly string[] =>
   readdirSync('/proc').filter((pid) => {
     try {
@@ -266,7 +272,7 @@ async function nobodyLetsGo(): Promise<void> {
   assert.deepEqual(thoseThatLetGo(), [])
 }
 
-test("the dead man's switch that a killed router left behind does not end a later hold", {
+test('a new router ends the helper process that a killed router left to resume PgBouncer, so that the helper cannot end a later hold', {
   skip,
   timeout: 60_000,
 }, async () => {
@@ -324,7 +330,7 @@ test('losing the connection to the admin console during a hold neither ends the 
   }
 })
 
-test('the retries of an earlier order to release the clients do not end a later hold', { skip }, async (t) => {
+test('the retries of an earlier attempt to release the clients do not end a later hold', { skip }, async (t) => {
   let isLost = true
   t.mock.method(Console.prototype, 'tell', function (this: Console, command: string) {
     const isThisLost = command === 'RESUME' && isLost
@@ -360,7 +366,7 @@ test('a hold succeeds even if PgBouncer is busy, as it is when many clients log 
   await one.end()
 })
 
-test('a hold during a server login of PgBouncer causes no error for clients that come after it', {
+test('a hold that begins while PgBouncer is logging in to PostgreSQL causes no error for queries that are sent after the release', {
   skip,
   timeout: 60_000,
 }, async () => {
@@ -387,7 +393,7 @@ test('a hold during a server login of PgBouncer causes no error for clients that
   await Promise.all([one.end(), other.end(), late.end()])
 })
 
-test('an include file that cannot be written keeps no client waiting, and is written as soon as it can be', {
+test("if the router cannot write PgBouncer's include file, the hold fails and no client waits, and the file is written once that is possible", {
   skip,
 }, async () => {
   const log = new LogBook()
@@ -423,7 +429,7 @@ test('with pool_mode = session a hold fails at once, and the log says why', { sk
   console.close()
 })
 
-test('the check reports that clients go to a server that is not the primary', { skip }, async () => {
+test('checkPooler reports it if PgBouncer sends clients to a server that is not the primary', { skip }, async () => {
   await pooler.lead(targetOf(standby, 2))
   const primaryAt = async (cluster: TestCluster) =>
     (await checkPooler(pooler.config, targetOf(cluster))).map(({ text }) => text).join()
@@ -431,7 +437,9 @@ test('the check reports that clients go to a server that is not the primary', { 
   assert.match(await primaryAt(primary), new RegExp(`led to 127.0.0.1:${standby.port}, but m .*${primary.port}`))
 })
 
-test('without a console the hold fails at once, and the failure to route is logged once', { skip }, async () => {
+test("if PgBouncer's admin console is unreachable, a hold fails at once, and the failure to point PgBouncer at the primary is logged only once", {
+  skip,
+}, async () => {
   const log = new LogBook()
   const nowhere = { ...pooler.config, socket: join(primary.socketDir, '.s.PGSQL.1') }
   const one = new Pooler(nowhere, { clock: systemClock, log })
@@ -483,7 +491,7 @@ test('neither a failover nor the start of a router disconnects a client on a hea
   await reader.end()
 })
 
-test('a restarted router learns from the pooler for how long clients have waited', {
+test('a restarted router learns from PgBouncer for how long the held clients have been waiting', {
   skip,
   timeout: 60_000,
 }, async () => {

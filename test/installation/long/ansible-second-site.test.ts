@@ -1,4 +1,4 @@
-// "A second site" of docs/ansible.md, word for word.
+// Runs the commands of the section "A second site" in docs/ansible.md exactly as they are printed there.
 import assert from 'node:assert/strict'
 import { existsSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'

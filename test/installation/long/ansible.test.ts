@@ -1,4 +1,5 @@
-// docs/ansible.md, word for word, from hosts that have only SSH and Python. Ansible runs in the network of the application's host.
+// Runs the commands of docs/ansible.md exactly as printed, against hosts that have only SSH and Python. Ansible runs in the network of the
+// application's host.
 import assert from 'node:assert/strict'
 import { execFileSync } from 'node:child_process'
 import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
@@ -49,7 +50,7 @@ function play(inventory: string): Promise<Outcome> {
 const withVariable = (name: string, value: string, inventory = INVENTORY): string =>
   inventory.replace(new RegExp(`    ${name}: .*\n`), '').replace('  vars:\n', `  vars:\n    ${name}: ${value}\n`)
 
-/** What a run could change: files with their times, and the processes of the services. */
+/** Records what a run of the playbook could change: files with their times, and the processes of the services. */
 function snapshot(): Promise<readonly string[]> {
   const places = '/etc /usr/share/keyrings /var/lib/dpkg/status /var/cache/matriarch* /run/matriarch-ansible'
   const script = `find ${places} -type f -printf '%p %T@\\n' 2> /dev/null | sort; systemctl show -p MainPID matriarch matriarch-router pgbouncer`
@@ -92,25 +93,29 @@ function story(title: string, act: () => Promise<void>): void {
   })
 }
 
-story('an unreachable host is refused before anything changes', () =>
+story('if a host is unreachable, the playbook fails before it changes anything', () =>
   refused(INVENTORY.replace('192.0.2.13', '192.0.2.99'), /\[db3\]: UNREACHABLE/),
 )
 
-story('a host with a database is refused before anything changes', async () => {
+story('if a host already has a database, the playbook fails before it changes anything', async () => {
   await host('db3').do('mkdir -p /var/lib/postgresql/15/main; echo 15 > /var/lib/postgresql/15/main/PG_VERSION')
   await refused(INVENTORY, /this host has a database: \/var\/lib\/postgresql\/15\/main/)
   await host('db3').do('rm -r /var/lib/postgresql')
 })
 
-story('a wrong signature is refused before anything changes', () =>
-  refused(withVariable('matriarch_repository_key', throwawayKey(join(home, 'wrong')).publicFile), /NO_PUBKEY/),
+story(
+  'if the package repository is not signed with the configured key, the playbook fails before it changes anything',
+  () => refused(withVariable('matriarch_repository_key', throwawayKey(join(home, 'wrong')).publicFile), /NO_PUBKEY/),
 )
 
-story('a certificate for another name is refused before anything changes', async () => {
-  const company = new CompanyCa(home, 'ec')
-  const directory = company.directory({ ca: company.signer, db2: company.server('IP:192.0.2.99') })
-  await refused(withVariable('matriarch_ca', directory), /db2.crt is not valid for the IP address 192.0.2.12/)
-})
+story(
+  "if a supplied certificate is not valid for its host's IP address, the playbook fails before it changes anything",
+  async () => {
+    const company = new CompanyCa(home, 'ec')
+    const directory = company.directory({ ca: company.signer, db2: company.server('IP:192.0.2.99') })
+    await refused(withVariable('matriarch_ca', directory), /db2.crt is not valid for the IP address 192.0.2.12/)
+  },
+)
 
 story('five commands lead from bare hosts to a tested backup and the first write', async () => {
   const commands = [
@@ -156,9 +161,9 @@ async function switchOverUnderWrites(members: number, options = ''): Promise<voi
   await settled(host('db1'), members)
 }
 
-story('a switchover costs the application no error and no row', () => switchOverUnderWrites(3))
+story('during a switchover the writing application gets no error and loses no row', () => switchOverUnderWrites(3))
 
-story('a second run changes nothing', async () => {
+story('a second run of the playbook changes nothing on the hosts', async () => {
   const before = await snapshot()
   const recap = (await succeed(PLAYBOOK)).split('PLAY RECAP')[1] ?? ''
   assert.deepEqual(recap.match(/changed=\d+/g), Array(4).fill('changed=0'), recap)
@@ -166,7 +171,7 @@ story('a second run changes nothing', async () => {
 })
 
 story(
-  'a new host in the inventory is added, with a supplied certificate that lacks the name localhost, and can lead',
+  'the playbook adds a new host whose supplied certificate lacks the name localhost, and a switchover to that host succeeds',
   async () => {
     const request =
       'req -x509 -newkey rsa:2048 -nodes -subj /CN=db4 -CA ca.crt -CAkey ca.key -out db4.crt -keyout db4.key'
@@ -186,12 +191,12 @@ story("no secret is in Ansible's output with -vvv and --diff, or in a log of the
   const found =
     texts.match(/(?<=password: '?)\w{32}|(?<=PRIVATE KEY-----\n.{64}\n).{64}|(?<=SCRAM-SHA-256\$)[^"]+/g) ?? []
   const secrets = [...new Set(found), password()]
-  // Six passwords of the cluster, five keys, and the application's password with its SCRAM secret.
+  // The 13 secrets are six passwords of the cluster, five private keys, the application's password and its SCRAM secret.
   assert.equal(secrets.length, 13)
   const logs = await Promise.all(all().map((one) => one.tryTo('journalctl -o cat; cat /var/log/postgresql/*')))
   const everything = log + logs.map(({ output }) => output).join('')
   assert.match(log, /ESTABLISH SSH CONNECTION/)
-  // The last string is the beginning of a .tar.gz in Base64.
+  // `H4sIA` is how a .tar.gz file begins in Base64.
   assert.deepEqual(
     [...secrets, 'PRIVATE KEY', 'H4sIA'].filter((secret) => everything.includes(secret)),
     [],

@@ -47,7 +47,9 @@ const logs = (host: DebianHost, wanted: RegExp): Promise<string> =>
 const local = async (host: DebianHost, text: string): Promise<string> =>
   (await host.do('cd /; sudo -u postgres psql -XAt -v ON_ERROR_STOP=1', text)).trim()
 
-/** Asks as a Network Load Balancer does: with TLS 1.2, without credentials, and with its own address as the host. */
+/**
+ * Runs a target group's health check as a Network Load Balancer does: with TLS 1.2, without credentials, and with its own address in the Host header.
+ */
 async function healthy({ client }: Account, group: 'PrimaryTargets' | 'ReplicaTargets'): Promise<number[]> {
   const { HealthCheckProtocol, HealthCheckPort, HealthCheckPath, Matcher } = RESOURCES[group].Properties
   assert.equal(HealthCheckProtocol, 'HTTPS')
@@ -194,15 +196,27 @@ async function allVolumesLost(account: Account): Promise<void> {
 
 const CASES: readonly (readonly [string, (account: Account) => Promise<void>])[] = [
   ['three members come up, and the health checks find the primary and the replicas', threeMembers],
-  ['a tested backup is in S3', backupInS3],
-  ['no secret is in a log, the user data or the arguments of aws', noSecretShows],
-  ['the agent starts only on its volume, which is mounted again without a call to AWS', reboot],
-  ["the primary's new instance rejoins with the data and the Raft log of its volume", newInstance],
-  ['a package with another checksum is not installed', wrongPackage],
+  ['the cluster stores a backup in S3, and the backup passes a restore test', backupInS3],
+  ['no secret appears in a log, in the EC2 user data or in the arguments of the aws command', noSecretShows],
+  [
+    'after a reboot the agent starts only once its data volume is mounted, and mounting it needs no call to AWS',
+    reboot,
+  ],
+  [
+    "when the primary's instance is replaced, the new instance rejoins with the data and the Raft log on the old volume",
+    newInstance,
+  ],
+  ['a package whose checksum differs from PackageSha256 is not installed', wrongPackage],
   ['a volume with a damaged superblock is not formatted', damagedVolume],
-  ['an empty volume gets a new copy', emptyVolume],
-  ['two empty volumes get new copies after matriarchctl recover on the remaining member', twoVolumesLost],
-  ["three empty volumes create no cluster, and the manual's steps restore the cluster from S3", allVolumesLost],
+  ['a member whose volume is replaced by an empty one gets a new copy of the data', emptyVolume],
+  [
+    'if two of three volumes are lost, their members get new copies after matriarchctl recover has run on the remaining member',
+    twoVolumesLost,
+  ],
+  [
+    "if all three volumes are lost, no empty cluster is created, and the manual's steps restore the cluster from S3",
+    allVolumesLost,
+  ],
 ]
 
 test("the AWS template's user data, on local hosts", { skip: withoutS3 }, async (t) => {
@@ -211,7 +225,7 @@ test("the AWS template's user data, on local hosts", { skip: withoutS3 }, async 
   const account = new Account(booted)
   opened = account
   await account.open()
-  // Each case begins with what the one before has left.
+  // Each case begins in the state that the previous case has left.
   let hasFailed = false
   for (const [title, run] of CASES) {
     if (hasFailed) break

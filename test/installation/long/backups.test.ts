@@ -10,7 +10,7 @@ import { changeMembers, HEAL_MS, hostsWithPackage, QUICK_START, settled, start }
 const { MATRIARCH_LATER_DEBS: debs = '' } = process.env
 const RECOVERY = 'docs/disaster-recovery.md'
 const ADDRESSES = Object.fromEntries([1, 2, 3, 4, 5, 6, 7].map((n) => [`db${n}`, `192.0.2.1${n}`]))
-/** With a passphrase, the members have a secret that they must pass to each other. */
+/** The backups are encrypted with this passphrase, so that the members have a secret that they must pass to each other. */
 const PASSPHRASE = 'a-passphrase'
 
 let booted: Hosts | string = 'they have not booted'
@@ -72,7 +72,7 @@ async function tell(hosts: Hosts): Promise<void> {
     await until(work, HEAL_MS, async () => /Success/.test(await host(5).do(`matriarchctl backups ${work} --wait`)))
 }
 
-test("the quick start's backups reach a host that is added, and restore the cluster on new hosts", async (t) => {
+test('backups that are set up as in the quick start are also configured on a host that is added later, and restore the cluster on new hosts', async (t) => {
   booted = await hostsWithPackage(ADDRESSES)
   const hosts = booted
   if (typeof hosts === 'string') return t.skip(`no Debian hosts can be started here: ${hosts}`)

@@ -26,7 +26,7 @@ const powerOff = (host: DebianHost) =>
   host.do('ip link set eth0 down; systemctl kill -s KILL matriarch; systemctl stop matriarch')
 const powerOn = (host: DebianHost) => host.do('ip link set eth0 up; systemctl start --no-block matriarch')
 
-test("the runbook recovers the quick start's cluster on its primary and on each replica", async (t) => {
+test("the disaster recovery runbook restores the quick start's cluster from a single surviving host, whether that is the primary or a replica", async (t) => {
   booted = await hostsWithPackage(ADDRESSES)
   const hosts = booted
   if (typeof hosts === 'string') return t.skip(`no Debian hosts can be started here: ${hosts}`)

@@ -54,40 +54,46 @@ async function switchOver(at: DebianHost): Promise<void> {
   await until('another member leads', HEAL_MS, async () => (await settled(at, 3)) !== leader)
 }
 
-step('all hosts of the quick start are replaced at new addresses', async () => {
-  const leave = async (n: number, members: number) => {
-    if ((await settled(host(4), members)) === `db${n}`) {
-      await host(4).do('matriarchctl switchover --force --candidate db4')
-      await settled(host(4), members)
+step(
+  "all hosts of the quick start's cluster are replaced by hosts with new addresses, without a client error or a lost row",
+  async () => {
+    const leave = async (n: number, members: number) => {
+      if ((await settled(host(4), members)) === `db${n}`) {
+        await host(4).do('matriarchctl switchover --force --candidate db4')
+        await settled(host(4), members)
+      }
+      await host(n).do('systemctl disable --now matriarch')
     }
-    await host(n).do('systemctl disable --now matriarch')
-  }
-  await changeMembers(host(2), stepOf(HOSTS, '## Add a host')[0] ?? '')
-  await start(host(2), host(4), 'db4')
-  await leave(1, 4)
-  await changeMembers(host(4), stepOf(HOSTS, '## Remove a host')[0] ?? '')
-  for (const n of [2, 3]) {
-    await leave(n, 3)
-    const [replace = ''] = stepOf(HOSTS, '## Replace a host')
-    await changeMembers(host(4), replace.replace('.11 db4=192.0.2.14', `.1${n} db${n + 3}=192.0.2.1${n + 3}`))
-    await start(host(4), host(n + 3), `db${n + 3}`)
-  }
-  await settled(host(4), 3)
-  const voters = (await host(5).do('matriarchctl raft status')).match(/\d+(?=:2380 +\|)/g)
-  assert.deepEqual(voters?.sort(), ['14', '15', '16'])
-  assert.doesNotMatch(await host(5).do('matriarchctl show-config'), /192\.0\.2\.1[123]\b/)
-})
+    await changeMembers(host(2), stepOf(HOSTS, '## Add a host')[0] ?? '')
+    await start(host(2), host(4), 'db4')
+    await leave(1, 4)
+    await changeMembers(host(4), stepOf(HOSTS, '## Remove a host')[0] ?? '')
+    for (const n of [2, 3]) {
+      await leave(n, 3)
+      const [replace = ''] = stepOf(HOSTS, '## Replace a host')
+      await changeMembers(host(4), replace.replace('.11 db4=192.0.2.14', `.1${n} db${n + 3}=192.0.2.1${n + 3}`))
+      await start(host(4), host(n + 3), `db${n + 3}`)
+    }
+    await settled(host(4), 3)
+    const voters = (await host(5).do('matriarchctl raft status')).match(/\d+(?=:2380 +\|)/g)
+    assert.deepEqual(voters?.sort(), ['14', '15', '16'])
+    assert.doesNotMatch(await host(5).do('matriarchctl show-config'), /192\.0\.2\.1[123]\b/)
+  },
+)
 
-step('a router that restarts finds the cluster, although every member in its file is gone', async () => {
-  const app = named('app')
-  await app.do('systemctl restart matriarch-router')
-  await until('it leads clients', HEAL_MS, async () => {
-    const since = '_SYSTEMD_INVOCATION_ID=$(systemctl show --value -p InvocationID matriarch-router)'
-    return /clients go to db/.test(await app.do(`journalctl ${since}`))
-  })
-})
+step(
+  'a restarted router finds the cluster, although every member that its configuration file names has been removed',
+  async () => {
+    const app = named('app')
+    await app.do('systemctl restart matriarch-router')
+    await until('it leads clients', HEAL_MS, async () => {
+      const since = '_SYSTEMD_INVOCATION_ID=$(systemctl show --value -p InvocationID matriarch-router)'
+      return /clients go to db/.test(await app.do(`journalctl ${since}`))
+    })
+  },
+)
 
-step('the CA is rotated, and nothing restarts', async () => {
+step('the certificate authority is rotated without a restart of an agent or of PostgreSQL', async () => {
   const pids = 'systemctl show -p MainPID matriarch; head -1 /var/lib/postgresql/*/orders/postmaster.pid'
   const processes = () => Promise.all([4, 5, 6].map((n) => host(n).do(pids)))
   const trust = async (file: string) =>
@@ -108,21 +114,24 @@ step('the CA is rotated, and nothing restarts', async () => {
   await switchOver(host(6))
 })
 
-step('PostgreSQL gets a minor update', async (t) => {
-  const versions = () =>
-    Promise.all([4, 5, 6].map((n) => host(n).do('cd /; sudo -u postgres psql -XAtc "SHOW server_version_num"')))
-  const installed = () => host(4).do('/usr/lib/postgresql/*/bin/postgres --version')
-  const [old, [oldNumber]] = [await installed(), await versions()]
-  for (const n of [4, 5, 6]) await install(host(n), /^(postgresql|libpq)/)
-  if ((await installed()) === old) return t.skip(`Debian has no newer PostgreSQL than ${old}`)
-  await until('all three are pending', HEAL_MS, async () => {
-    return (await host(4).do('matriarchctl list')).match(/\| \* /g)?.length === 3
-  })
-  await host(4).do(stepOf('docs/operations.md', '## Minor updates of PostgreSQL')[0] ?? '', 'y\n')
-  await settled(host(4), 3)
-  for (const version of await versions()) assert.ok(Number(version) > Number(oldNumber), version)
-})
+step(
+  "the manual's steps for a minor update bring all members to the newer PostgreSQL, without a client error or a lost row",
+  async (t) => {
+    const versions = () =>
+      Promise.all([4, 5, 6].map((n) => host(n).do('cd /; sudo -u postgres psql -XAtc "SHOW server_version_num"')))
+    const installed = () => host(4).do('/usr/lib/postgresql/*/bin/postgres --version')
+    const [old, [oldNumber]] = [await installed(), await versions()]
+    for (const n of [4, 5, 6]) await install(host(n), /^(postgresql|libpq)/)
+    if ((await installed()) === old) return t.skip(`Debian has no newer PostgreSQL than ${old}`)
+    await until('all three are pending', HEAL_MS, async () => {
+      return (await host(4).do('matriarchctl list')).match(/\| \* /g)?.length === 3
+    })
+    await host(4).do(stepOf('docs/operations.md', '## Minor updates of PostgreSQL')[0] ?? '', 'y\n')
+    await settled(host(4), 3)
+    for (const version of await versions()) assert.ok(Number(version) > Number(oldNumber), version)
+  },
+)
 
-step('status has nothing to do afterwards', async () => {
+step('after all these changes, matriarchctl status reports no problem and exits with 0', async () => {
   await until('status exits with 0', HEAL_MS, async () => (await host(4).tryTo('matriarchctl status')).status === 0)
 })

@@ -1,5 +1,5 @@
-// The package under systemd on Debian's kernel, with softdog and cgroup v2. etcd and the clients are outside of that host.
-// The cases build on each other, because a boot is slow.
+// Tests the package under systemd on Debian's kernel, with softdog and cgroup v2. etcd and the clients are outside of that host. The cases build on
+// each other, because a boot is slow.
 import assert from 'node:assert/strict'
 import { mkdtempSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -166,7 +166,7 @@ test('on a real kernel', { skip }, async (t) => {
   })
 
   await step(
-    'without the watchdog, a frozen agent and guard leave a primary that commits without the lock',
+    'without the watchdog, if the agent and the lease guard are both frozen, the primary still commits after its leader lock has expired',
     async () => {
       await setMode('off')
       await deviceIs('inactive')
@@ -182,36 +182,45 @@ test('on a real kernel', { skip }, async (t) => {
     },
   )
 
-  await step('a frozen agent and guard make the kernel reset the host before the lock expires', async () => {
-    await freeze()
-    await commit('frozen')
-    const resetAt = await isReset()
-    assert.equal(await leader(), 'n1')
-    await until('the lock expires', SLOW_MS, async () => (await leader()) === null)
-    t.diagnostic(`the reset came ${Math.round(performance.now() - resetAt)} ms before etcd deleted the leader key`)
-  })
+  await step(
+    'with the watchdog, if the agent and the lease guard are both frozen, the kernel resets the host before the leader lock expires',
+    async () => {
+      await freeze()
+      await commit('frozen')
+      const resetAt = await isReset()
+      assert.equal(await leader(), 'n1')
+      await until('the lock expires', SLOW_MS, async () => (await leader()) === null)
+      t.diagnostic(`the reset came ${Math.round(performance.now() - resetAt)} ms before etcd deleted the leader key`)
+    },
+  )
 
-  await step('after the reset the member leads again, with its last commit and its watchdog', async () => {
-    await host.boot(HOST_MB)
-    await leads('n1')
-    await deviceIs('active')
-    assert.deepEqual(await sql("SELECT note FROM notes WHERE note = 'frozen'"), ['frozen'])
-  })
+  await step(
+    "after the watchdog's reset the member is the leader again, still has its last commit, and has armed the watchdog again",
+    async () => {
+      await host.boot(HOST_MB)
+      await leads('n1')
+      await deviceIs('active')
+      assert.deepEqual(await sql("SELECT note FROM notes WHERE note = 'frozen'"), ['frozen'])
+    },
+  )
 
-  // These settings give the longest peer lease, and a ttl within which an emulated agent can start.
+  // These settings give the longest possible peer lease, and a ttl that is long enough for an agent to start on the slow emulated host.
   const FAST = { fast_failover: true, fast_failover_timeout: 10, ttl: 300 }
   const memberKey = async (): Promise<string> => (await etcd.get('/service/orders/members/n1')) ?? ''
   const isArmed = () => eventually('it is armed', async () => /"armed": ?true/.test(await memberKey()))
 
-  await step('fast failover is not armed while the watchdog is required', async () => {
-    await host.do('systemd-run --unit=n2 --uid=postgres matriarch /etc/matriarch/n2.yml')
-    await eventually('n2 streams', async () => (await sql('SELECT count(*) > 0 FROM notes', 'n2'))[0] === true)
-    await rest('PATCH', '/config', FAST)
-    await eventually('it says why', async () => /watchdog.mode is required/.test(await memberKey()))
-    await setMode('automatic')
-    await isArmed()
-    await eventually('the timeout follows ttl', async () => (await device('timeout')) === String(FAST.ttl - 5))
-  })
+  await step(
+    'fast failover is not armed with watchdog.mode required, and is armed with watchdog.mode automatic',
+    async () => {
+      await host.do('systemd-run --unit=n2 --uid=postgres matriarch /etc/matriarch/n2.yml')
+      await eventually('n2 streams', async () => (await sql('SELECT count(*) > 0 FROM notes', 'n2'))[0] === true)
+      await rest('PATCH', '/config', FAST)
+      await eventually('it says why', async () => /watchdog.mode is required/.test(await memberKey()))
+      await setMode('automatic')
+      await isArmed()
+      await eventually('the timeout follows ttl', async () => (await device('timeout')) === String(FAST.ttl - 5))
+    },
+  )
 
   await step('an agent that was killed and comes back as a replica disarms the watchdog that it left', async () => {
     // The agent is frozen first, so that the restarted agent cannot be back before the failover.

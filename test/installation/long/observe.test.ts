@@ -24,7 +24,7 @@ const ETCD = '192.0.2.20'
 const DATA = '/var/lib/postgresql/orders'
 const PASSWORD = 'secret'
 
-/** etcd, and Python with what Patroni imports. Debian 12's own Patroni is too old. */
+/** Packs etcd, and Python with the modules that Patroni imports, because Debian 12's own Patroni is too old. */
 function programs(): Buffer {
   const libraries = ['click', 'dateutil', 'dnspython', 'etcd', 'prettytable', 'psutil', 'psycopg2', 'urllib3', 'yaml']
   const packages = ['etcd-server', ...libraries.map((name) => `python3-${name}`)]
@@ -123,7 +123,7 @@ async function startPatroni(hosts: Hosts): Promise<ObservedCluster> {
   }
 }
 
-test('observers, started as the manual says, report truly on Patroni through a switchover, a crash and a lost host', {
+test('observers that are started as the manual says report the state of a Patroni cluster correctly through a switchover, a crash and a lost host', {
   timeout: 900_000,
 }, async (t) => {
   const hosts = await hostsWithPackage({ ...MEMBERS, dcs: ETCD })

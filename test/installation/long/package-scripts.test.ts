@@ -84,11 +84,14 @@ test('the scripts of the packages, under dpkg and systemd', { skip }, async (t) 
     },
   )
 
-  await t.test('the unit leaves an existing /run/postgresql to the other clusters in it', async () => {
-    await host.do('chmod 2755 /run/postgresql && touch /run/postgresql/15-main.pid')
-    await host.do('systemctl restart matriarch && systemctl stop matriarch')
-    assert.equal(await host.do('stat -c "%a" /run/postgresql /run/postgresql/15-main.pid'), '2755\n644\n')
-  })
+  await t.test(
+    'restarting and stopping the service keeps the mode of an existing /run/postgresql and the files of other clusters in it',
+    async () => {
+      await host.do('chmod 2755 /run/postgresql && touch /run/postgresql/15-main.pid')
+      await host.do('systemctl restart matriarch && systemctl stop matriarch')
+      assert.equal(await host.do('stat -c "%a" /run/postgresql /run/postgresql/15-main.pid'), '2755\n644\n')
+    },
+  )
 
   await t.test('a purge keeps the configuration if Matriarch is also installed from the tarball', async () => {
     await host.do(`touch /usr/local/bin/matriarch && dpkg --purge matriarch && ls ${FILE} /var/lib/matriarch/raft`)

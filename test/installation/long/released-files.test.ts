@@ -43,7 +43,7 @@ before(async () => {
 })
 after(() => (typeof hosts === 'string' ? undefined : hosts.close()))
 
-/** Each step depends on those before it. Afterwards a commit must reach all of these hosts, and they must have all earlier commits. */
+/** Declares a step that depends on those before it. After the step, the hosts in `members` must have a new commit and all earlier ones. */
 function step(title: string, members: readonly [number, ...number[]], act: () => Promise<void>): void {
   test(title, async (t) => {
     if (typeof hosts === 'string') return t.skip(`no Debian hosts can be started here: ${hosts}`)
@@ -78,21 +78,25 @@ async function leadFrom(n: number, members: number): Promise<void> {
   })
 }
 
-step('the old release writes the files and creates the cluster', [1, 2, 3], async () => {
-  const archive = await releaseArchive()
-  const unit = `[Service]\nEnvironment=${NODE}\nExecStart=\nExecStart=/opt/release/bin/matriarch /etc/matriarch/patroni.yml\n`
-  for (const n of [1, 2, 3]) {
-    await host(n).do('tar -x -C /opt', archive)
-    await host(n).do(`mkdir -p ${DROP_IN}; cat > ${DROP_IN}/release.conf; systemctl daemon-reload`, unit)
-  }
-  await host(1).do(`${NODE} /opt/release/bin/${first(QUICK_START, '3. Write the files')}`)
-  assert.doesNotMatch(await host(1).do('cat orders/db1/patroni.yml'), /routers|synchronous_mode_strict/)
-  await Promise.all([1, 2, 3].map((n) => start(host(1), host(n), `orders/db${n}`)))
-  await copy(host(1), host(3), 'orders/ca.crt orders/ca.key')
-})
+step(
+  'the old release writes the configuration files with matriarch init, and its agents form a cluster',
+  [1, 2, 3],
+  async () => {
+    const archive = await releaseArchive()
+    const unit = `[Service]\nEnvironment=${NODE}\nExecStart=\nExecStart=/opt/release/bin/matriarch /etc/matriarch/patroni.yml\n`
+    for (const n of [1, 2, 3]) {
+      await host(n).do('tar -x -C /opt', archive)
+      await host(n).do(`mkdir -p ${DROP_IN}; cat > ${DROP_IN}/release.conf; systemctl daemon-reload`, unit)
+    }
+    await host(1).do(`${NODE} /opt/release/bin/${first(QUICK_START, '3. Write the files')}`)
+    assert.doesNotMatch(await host(1).do('cat orders/db1/patroni.yml'), /routers|synchronous_mode_strict/)
+    await Promise.all([1, 2, 3].map((n) => start(host(1), host(n), `orders/db${n}`)))
+    await copy(host(1), host(3), 'orders/ca.crt orders/ca.key')
+  },
+)
 
 step(
-  'matriarchctl certificates refuses to work with agents of the old release, which are then upgraded',
+  'matriarchctl certificates refuses to rotate the CA while agents of the old release run, and the cluster works after their upgrade',
   [1, 2, 3],
   async () => {
     const { output } = await host(3).tryTo(first(SECURITY, '## Rotate the CA'))
@@ -111,25 +115,25 @@ step('the certificates are renewed with the CA of the old release', [1, 2, 3], a
   assert.equal(output.match(/its certificate is valid until/g)?.length, 3, output)
 })
 
-step('a host is added', [3, 1, 2, 4], async () => {
+step('a host can be added to the cluster that the old release created', [3, 1, 2, 4], async () => {
   await changeMembers(host(3), first(HOSTS, '## Add a host'))
   await start(host(3), host(4), 'db4')
 })
 
-step('a host is removed', [3, 2, 4], async () => {
+step('a host can be removed from the cluster that the old release created', [3, 2, 4], async () => {
   await leadFrom(3, 4)
   await host(1).do('systemctl disable --now matriarch')
   await changeMembers(host(3), first(HOSTS, '## Remove a host'))
 })
 
-step('a host is replaced', [3, 4, 5], async () => {
+step('a host can be replaced in the cluster that the old release created', [3, 4, 5], async () => {
   await host(2).do('systemctl disable --now matriarch')
   await changeMembers(host(3), first(HOSTS, '## Replace a host').replace('.11 db4=192.0.2.14', '.12 db5=192.0.2.15'))
   await start(host(3), host(5), 'db5')
 })
 
 step(
-  'the CA is rotated, and a new primary connects to the host that has the files of the old release',
+  'after a rotation of the CA and a switchover, the host whose configuration files the old release wrote still replicates',
   [3, 4, 5],
   async () => {
     assert.match(await host(3).do(first(SECURITY, '## Rotate the CA'), 'y\n'), /Success/)
@@ -139,7 +143,7 @@ step(
 )
 
 step(
-  'matriarchctl recover works on the host with the files of the old release, although they name only removed Raft partners',
+  'matriarchctl recover works on the host whose configuration files the old release wrote, although they name only removed Raft partners',
   [3, 1, 5],
   async () => {
     for (const n of [4, 5])

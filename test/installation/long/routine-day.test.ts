@@ -1,4 +1,5 @@
-// On the quick start's hosts, routine work raises no problem that outlasts its command: status is asked once after each.
+// Checks on the quick start's hosts that routine commands leave no problem behind. `matriarchctl status` runs once after each command, without
+// retries.
 import assert from 'node:assert/strict'
 import { readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -13,7 +14,7 @@ const { MATRIARCH_LATER_DEBS: debs = '' } = process.env
 let booted: Hosts | string = 'they have not booted'
 after(() => (typeof booted === 'string' ? undefined : booted.close()))
 
-test('a switchover, a rolling restart, member add, member remove and backups --setup leave status quiet', async (t) => {
+test('matriarchctl status reports no problem right after a switchover, a rolling restart, member add, member remove and backups --setup', async (t) => {
   booted = await hostsWithPackage({ db1: '192.0.2.11', db2: '192.0.2.12', db3: '192.0.2.13', db4: '192.0.2.14' })
   const hosts = booted
   if (typeof hosts === 'string') return t.skip(`no Debian hosts can be started here: ${hosts}`)

@@ -1,4 +1,4 @@
-// "Create a second site" of docs/topologies.md. Each site has two servers and a witness.
+// Runs the section "Create a second site" of docs/topologies.md. Each site has two servers and a witness.
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { until } from '../../harness/wait.ts'
@@ -36,7 +36,7 @@ async function createAndSwap(hosts: Hosts): Promise<void> {
   await db1.do(stepOf('docs/hosts.md', '## Two servers and a witness')[0] ?? '')
   await Promise.all(Object.keys(EAST).map((name) => start(db1, hosts.get(name), `orders/${name}`)))
   await settled(db1, 2)
-  // These changes are not in the directory that `matriarch init` wrote on the first day.
+  // These settings are changed after the installation, so the files that `matriarch init` wrote for the first site do not have them.
   await db1.do(
     `matriarchctl edit-config --force -s loop_wait=2 -p work_mem=7MB -p 'archive_command=cp %p /srv/east/%f'`,
   )
@@ -70,7 +70,7 @@ async function createAndSwap(hosts: Hosts): Promise<void> {
   await commit(db1, 3)
 }
 
-test('a second site streams from files that nobody has edited, and the sites swap both ways', async (t) => {
+test('a second site streams from the first without any edit of its generated configuration files, and the sites swap roles and swap back', async (t) => {
   const hosts = await hostsWithPackage({ ...EAST, ...WEST })
   if (typeof hosts === 'string') return t.skip(`no Debian hosts can be started here: ${hosts}`)
   t.after(() => hosts.close())

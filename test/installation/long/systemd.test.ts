@@ -66,38 +66,50 @@ test('under systemd', { skip }, async (t) => {
     (await host.do(`cd /; sudo -u postgres psql -h 127.0.0.1 -XAtc "${sql}"`)).trim()
   const leads = () => until('it leads', LIMIT_MS, async () => (await ask('SELECT pg_is_in_recovery()')) === 'f')
 
-  await t.test("in Patroni's unit an agent without a DCS starts, says that it waits, reloads and stops", async () => {
-    await host.do(`cat > ${FILE}`, configuration(NO_DCS))
-    await control('start patroni')
-    assert.match(await shown('patroni', 'StatusText'), /waiting for the DCS/)
-    await control('reload patroni')
-    await control('stop patroni')
-    assert.equal(await shown('patroni', 'Result'), 'success')
-  })
+  await t.test(
+    "under Patroni's unit file, an agent that cannot reach its DCS starts, reports that it waits for the DCS, reloads and stops",
+    async () => {
+      await host.do(`cat > ${FILE}`, configuration(NO_DCS))
+      await control('start patroni')
+      assert.match(await shown('patroni', 'StatusText'), /waiting for the DCS/)
+      await control('reload patroni')
+      await control('stop patroni')
+      assert.equal(await shown('patroni', 'Result'), 'success')
+    },
+  )
 
-  await t.test("in Patroni's unit a reload has been done when systemctl returns", async () => {
-    await host.do(`cat > ${FILE}`, configuration(RAFT))
-    await control('start patroni')
-    await leads()
-    assert.equal(await shown('patroni', 'StatusText'), '')
-    await host.do(`cat > ${FILE}`, configuration(RAFT, 'parameters: {work_mem: 7MB}'))
-    await control('reload patroni')
-    await host.do("grep 'work_mem.*7MB' /var/lib/postgresql/15/orders/postgresql.conf")
-    await control('stop patroni')
-  })
+  await t.test(
+    "under Patroni's unit file, the new configuration is applied by the time systemctl reload returns",
+    async () => {
+      await host.do(`cat > ${FILE}`, configuration(RAFT))
+      await control('start patroni')
+      await leads()
+      assert.equal(await shown('patroni', 'StatusText'), '')
+      await host.do(`cat > ${FILE}`, configuration(RAFT, 'parameters: {work_mem: 7MB}'))
+      await control('reload patroni')
+      await host.do("grep 'work_mem.*7MB' /var/lib/postgresql/15/orders/postgresql.conf")
+      await control('stop patroni')
+    },
+  )
 
-  await t.test('in our unit the end of a temporary PostgreSQL does not stop the service', async () => {
-    await host.do('cat > /usr/local/bin/other && chmod 755 /usr/local/bin/other', TEMPORARY_SERVER)
-    await host.do(`cat > ${FILE}`, configuration(RAFT, 'callbacks: {on_reload: /usr/local/bin/other}'))
-    await control('start matriarch')
-    await leads()
-    await host.do('matriarchctl edit-config --force -p work_mem=9MB')
-    await until('it has ended', LIMIT_MS, async () => (await host.tryTo('test -e /tmp/other/ended')).status === 0)
-    assert.equal(await shown('matriarch', 'ActiveState'), 'active')
-  })
+  await t.test(
+    "under Matriarch's unit file, the service stays active when a callback starts and stops a temporary PostgreSQL",
+    async () => {
+      await host.do('cat > /usr/local/bin/other && chmod 755 /usr/local/bin/other', TEMPORARY_SERVER)
+      await host.do(`cat > ${FILE}`, configuration(RAFT, 'callbacks: {on_reload: /usr/local/bin/other}'))
+      await control('start matriarch')
+      await leads()
+      await host.do('matriarchctl edit-config --force -p work_mem=9MB')
+      await until('it has ended', LIMIT_MS, async () => (await host.tryTo('test -e /tmp/other/ended')).status === 0)
+      assert.equal(await shown('matriarch', 'ActiveState'), 'active')
+    },
+  )
 
-  await t.test('in our unit a backend is not protected from the OOM killer, and OOMPolicy is continue', async () => {
-    assert.equal(await ask("SELECT pg_read_file('/proc/self/oom_score_adj')"), '0')
-    assert.equal(await shown('matriarch', 'OOMPolicy'), 'continue')
-  })
+  await t.test(
+    "under Matriarch's unit file, a backend is not protected from the OOM killer, and OOMPolicy is continue",
+    async () => {
+      assert.equal(await ask("SELECT pg_read_file('/proc/self/oom_score_adj')"), '0')
+      assert.equal(await shown('matriarch', 'OOMPolicy'), 'continue')
+    },
+  )
 })

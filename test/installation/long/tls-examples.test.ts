@@ -1,4 +1,4 @@
-// The manual's examples that talk to the REST API, as the pages print them, on the quick start's cluster, which has TLS.
+// Runs the manual's REST API examples exactly as printed, against the quick start's cluster, which uses TLS.
 import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
 import { after, before, test } from 'node:test'

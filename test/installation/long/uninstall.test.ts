@@ -10,7 +10,9 @@ import { install } from './router-host.ts'
 
 const ADDRESSES = { db1: '192.0.2.11', db2: '192.0.2.12', db3: '192.0.2.13' }
 const PGBACKREST = 'pgbackrest --config=/var/lib/matriarch/pgbackrest-orders.conf --stanza=orders'
-/** These hosts cannot reboot. So the server stops, the temporary files go, and systemd starts what it starts at boot. */
+/**
+ * Simulates a reboot, which these hosts cannot do: it stops PostgreSQL, removes the temporary files, and makes systemd start what it starts at boot.
+ */
 const REBOOT = `set -e; systemctl stop 'postgresql-*'; [ -z "$(pgrep -x postgres)" ]
   rm -rf /tmp/* /dev/shm/* /run/postgresql; systemd-tmpfiles --create --prefix /run/postgresql
   systemctl start multi-user.target`

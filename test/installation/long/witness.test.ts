@@ -8,7 +8,7 @@ import { changeMembers, HEAL_MS, hostsWithPackage, settled, start } from './quic
 let booted: Hosts | string = 'they have not booted'
 after(() => (typeof booted === 'string' ? undefined : booted.close()))
 
-test('two servers and a witness: the witness is replaced, gets a certificate of a new CA, and decides a failover', async (t) => {
+test('with two servers and a witness, the witness can be replaced and get a certificate of a new CA, and its vote then allows a failover', async (t) => {
   booted = await hostsWithPackage({ db1: '192.0.2.11', db2: '192.0.2.12', vote1: '192.0.2.13', vote2: '192.0.2.14' })
   const hosts = booted
   if (typeof hosts === 'string') return t.skip(`no Debian hosts can be started here: ${hosts}`)

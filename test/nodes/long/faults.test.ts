@@ -1,4 +1,4 @@
-// What happens to the nodes of a strict synchronous cluster, with real kubelets, the image and the chart.
+// Tests node faults on a cluster in strict synchronous mode, with real kubelets, the container image and the Helm chart.
 import assert from 'node:assert/strict'
 import { after, before, type TestContext, test } from 'node:test'
 import { hasCgroupV1 } from '../../../scripts/provision/node-runtime.ts'
@@ -65,7 +65,7 @@ fault("partition: another member takes over when the primary's node is cut off f
 fault("drain: the leader moves before the primary's node is drained", 1, (target) => FAULTS.drain(scene, target))
 
 fault(
-  'dead-kubelet: the Service keeps a primary whose pod is not ready, and then the leader moves',
+  "dead-kubelet: when the primary's kubelet dies, the Service still sends clients to its unready pod, and then another member becomes the leader",
   1,
   async (target) => {
     const { name } = target.primary.metadata
@@ -90,19 +90,22 @@ fault('api-cut: a primary whose node cannot reach the API server keeps leading, 
   }),
 )
 
-fault('api-cut past the eviction: the standbys stream from a primary whose pod is terminating', null, (target) =>
-  FAULTS['api-cut'](scene, {
-    ...target,
-    async meanwhile() {
-      const { name } = target.primary.metadata
-      // Kubernetes evicts the pod after five minutes, which is longer than one wait may take.
-      await sleep(PAST_THE_MINUTE_MS)
-      await scene.until(`${name} is evicted`, () => scene.pod(name)?.metadata.deletionTimestamp)
-      await sleep(PAST_THE_MINUTE_MS)
-      // In strict mode a commit proves that a standby streams.
-      await scene.writes()
-    },
-  }),
+fault(
+  'api-cut past the eviction: the standbys keep streaming from a primary that is cut off from the API server, even after its pod is evicted',
+  null,
+  (target) =>
+    FAULTS['api-cut'](scene, {
+      ...target,
+      async meanwhile() {
+        const { name } = target.primary.metadata
+        // Kubernetes evicts the pod after five minutes, which is longer than one wait may take.
+        await sleep(PAST_THE_MINUTE_MS)
+        await scene.until(`${name} is evicted`, () => scene.pod(name)?.metadata.deletionTimestamp)
+        await sleep(PAST_THE_MINUTE_MS)
+        // In strict mode a commit proves that a standby streams.
+        await scene.writes()
+      },
+    }),
 )
 
 fault('pool-drain: the disruption budget keeps the last standby while the nodes are drained in turn', 1, (target) =>
@@ -146,34 +149,38 @@ fault('api-outage: no switchover follows when all nodes are NotReady', 0, (targe
   }),
 )
 
-fault('pooler-loss: new connections get past a pooler whose node has lost power', null, async (_, t) => {
-  const enable = (isOn: boolean): Promise<string> =>
-    kubectl(`patch postgresql ${CLUSTER} --type=merge -p {"spec":{"enableConnectionPooler":${isOn}}}`)
-  await enable(true)
-  const pooler = await scene.until('two poolers serve', () => scene.behind(POOLER)[1])
-  await scene.settle()
-  const application = { table: 'pooled', kept: 0, fresh: 4, deadlineMs: DEADLINE_MS }
-  const clients = await scene.until('the pooler takes clients', () => scene.connect(POOLER, application))
-  const since = performance.now()
-  try {
-    const machine = scene.machineOf(pooler)
-    await withoutPower(machine, async () => {
-      const isLeft = (): boolean => scene.behind(POOLER).every(({ spec }) => spec.nodeName !== machine.name)
-      await scene.until('the Service has dropped that pooler', isLeft)
-      const dropped = performance.now()
-      t.diagnostic(`the Service led to the lost pooler for ${Math.round((dropped - since) / 1000)} s`)
-      const lastError = (): number => Math.max(dropped, clients.errors.at(-1)?.at ?? 0)
-      await scene.until('30 new connections in a row write', () => clients.freshRows(lastError()) >= 30)
-    })
-  } finally {
-    await clients.stop()
-  }
-  await scene.settle()
-  const outcome = await scene.outcome(since, clients)
-  t.diagnostic(`through the pooler: ${outcome.acknowledged} rows and ${outcome.errors} errors`)
-  assert.deepEqual([outcome.lost, outcome.byDeposedPrimary], [0, 0])
-  await enable(false)
-})
+fault(
+  "pooler-loss: when a pooler's node loses power, the Service drops that pooler and new connections succeed again",
+  null,
+  async (_, t) => {
+    const enable = (isOn: boolean): Promise<string> =>
+      kubectl(`patch postgresql ${CLUSTER} --type=merge -p {"spec":{"enableConnectionPooler":${isOn}}}`)
+    await enable(true)
+    const pooler = await scene.until('two poolers serve', () => scene.behind(POOLER)[1])
+    await scene.settle()
+    const application = { table: 'pooled', kept: 0, fresh: 4, deadlineMs: DEADLINE_MS }
+    const clients = await scene.until('the pooler takes clients', () => scene.connect(POOLER, application))
+    const since = performance.now()
+    try {
+      const machine = scene.machineOf(pooler)
+      await withoutPower(machine, async () => {
+        const isLeft = (): boolean => scene.behind(POOLER).every(({ spec }) => spec.nodeName !== machine.name)
+        await scene.until('the Service has dropped that pooler', isLeft)
+        const dropped = performance.now()
+        t.diagnostic(`the Service led to the lost pooler for ${Math.round((dropped - since) / 1000)} s`)
+        const lastError = (): number => Math.max(dropped, clients.errors.at(-1)?.at ?? 0)
+        await scene.until('30 new connections in a row write', () => clients.freshRows(lastError()) >= 30)
+      })
+    } finally {
+      await clients.stop()
+    }
+    await scene.settle()
+    const outcome = await scene.outcome(since, clients)
+    t.diagnostic(`through the pooler: ${outcome.acknowledged} rows and ${outcome.errors} errors`)
+    assert.deepEqual([outcome.lost, outcome.byDeposedPrimary], [0, 0])
+    await enable(false)
+  },
+)
 
 // This must be the last fault, because it leaves only two nodes.
 fault(
@@ -196,7 +203,8 @@ fault(
   },
 )
 
-// A new cluster may take over a deleted cluster's backup repository without the usual wait only if all of the old pods have reached this phase.
+// A new cluster may take over a deleted cluster's backup repository without the usual wait only if all of the old pods have reached the phase
+// Succeeded.
 test('the kubelets report the pods of a deleted cluster as Succeeded', { skip }, async () => {
   const names = scene.members.map(({ metadata }) => metadata.name)
   await kubectl(`patch pod ${names.join(' ')} -p {"metadata":{"finalizers":["example.com/keep"]}}`)
