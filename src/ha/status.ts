@@ -17,7 +17,7 @@ import { type Cycle, type Ha, inStore } from './world.ts'
 export type StatusScope = ServerScope &
   Pick<Cycle, 'name' | 'view' | 'settings' | 'clock' | 'dcs' | 'identity' | 'log' | 'slots'>
 
-/** How long a renewal may wait for the status, so that the DCS gets both in one request. */
+/** How long a renewal of the lock may wait for the content of the `status` key, so that both can be sent to the DCS in one request. */
 const AT_ONCE_MS = 100
 
 /** The status to send with a renewal; `undefined`: this DCS cannot write both in one request, or PostgreSQL does not answer at once. */
@@ -125,7 +125,9 @@ function positionBefore({ view, settings }: Pick<Cycle, 'view' | 'settings'>, ow
   return settings.standbyCluster || lastLsn === ZERO_LSN ? own : lastLsn
 }
 
-/** Carries the highest used timeline over into the next status. A cluster that never had a promotion publishes none. */
+/**
+ * Returns the field `timeline` of the `status` key: the highest timeline that was used or reserved. It is left out if there was never a promotion.
+ */
 function usedTimelines({ memory }: Pick<Ha, 'memory'>, known: Status, own: Timeline): Pick<Status, 'timeline'> {
   const seen = own === UNKNOWN_TIMELINE ? (known.timeline ?? own) : highestCredible(own, [known.timeline])
   const highest = timeline(Math.max(seen, memory.promotion.reserved ?? UNKNOWN_TIMELINE))
@@ -147,7 +149,8 @@ function followedTimeline({ view, settings }: StatusScope, seen: Observation): T
     if (isSource && receiver.timeline) return receiver.timeline
   }
   const recorded = view.status.followedTimeline
-  // A promoted site is on a later timeline. A primary that is not has other data, as after a major upgrade, and the record does not describe them.
+  // After its promotion, a site is on a later timeline than the one that it followed. If a primary is not, its data were replaced, as in a major
+  // upgrade, and the recorded timeline no longer applies.
   return seen.inRecovery || seen.timeline > (recorded ?? 0) ? recorded : undefined
 }
 

@@ -29,22 +29,32 @@ const STANDBY = { standby_cluster: { host: 'far', restore_command: 'fetch %f', a
 
 const CASES: readonly (readonly [title: string, situation: Situation, follows: string, rewindsTo: string])[] = [
   ['the leader', { leader: 'b' }, 'b', 'b'],
-  ['the member that it is to cascade from', { leader: 'b', tags: { replicatefrom: 'c' } }, 'c', 'b'],
+  ['the member that its tag replicatefrom names', { leader: 'b', tags: { replicatefrom: 'c' } }, 'c', 'b'],
   [
-    'the leader if the member that it is to cascade from has no key',
+    'the leader if its tag replicatefrom names a member without a member key',
     { leader: 'b', tags: { replicatefrom: 'x' } },
     'b',
     'b',
   ],
-  ['the leader where it is to cascade from itself', { leader: 'b', tags: { replicatefrom: 'a' } }, 'b', 'b'],
+  [
+    'the leader if its tag replicatefrom names the standby itself',
+    { leader: 'b', tags: { replicatefrom: 'a' } },
+    'b',
+    'b',
+  ],
   ['no server if it has the tag nostream', { leader: 'b', tags: { nostream: true } }, 'nobody', 'b'],
   ['no server if it holds the lock itself', { leader: 'a' }, 'nobody', 'nobody'],
-  ['nobody where there is no leader', { leader: null }, 'nobody', 'nobody'],
-  ['the remote primary as the standby leader', { leader: 'a', settings: STANDBY }, 'remote', 'remote'],
-  ['the standby leader in a standby cluster', { leader: 'b', settings: STANDBY }, 'b', 'remote'],
-  ['the remote primary without a standby leader', { leader: null, settings: STANDBY }, 'remote', 'remote'],
+  ['no server if there is no leader', { leader: null }, 'nobody', 'nobody'],
   [
-    'no server in a pause without a standby leader',
+    'the remote primary if it is the leader of a standby cluster',
+    { leader: 'a', settings: STANDBY },
+    'remote',
+    'remote',
+  ],
+  ['the standby leader if it is a replica in a standby cluster', { leader: 'b', settings: STANDBY }, 'b', 'remote'],
+  ['the remote primary if its standby cluster has no leader', { leader: null, settings: STANDBY }, 'remote', 'remote'],
+  [
+    'no server if its standby cluster is paused and has no leader',
     { leader: null, settings: { ...STANDBY, pause: true } },
     'nobody',
     'remote',
@@ -57,7 +67,7 @@ for (const [title, situation, follows, rewindsTo] of CASES)
     assert.equal(found.rewindsTo, rewindsTo)
   })
 
-test('members of a standby cluster use its restore and clean-up commands', async () => {
+test('a replica in a standby cluster uses the restore_command and archive_cleanup_command of standby_cluster', async () => {
   const { upstream } = await upstreams({ leader: 'b', settings: STANDBY })
   assert.ok(upstream?.kind === 'member')
   assert.deepEqual([upstream.restoreCommand, upstream.archiveCleanupCommand], ['fetch %f', 'clean %r'])

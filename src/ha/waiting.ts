@@ -8,7 +8,9 @@ export function insideCycleMs(ha: Pick<Ha, 'memory'>, wantedMs: number): number 
   return Math.min(wantedMs, ha.memory.settings.loopWaitMs / 2)
 }
 
-/** Waits until the free lock is taken, at most `limitMs`. The event may have come before the wait, so the DCS is read too. */
+/**
+ * Waits until a member has taken the free lock, at most for `limitMs`. The DCS is also read once, because its event may have come before the wait.
+ */
 export function awaitNextLeader(
   ha: Pick<Ha, 'clock' | 'dcs' | 'memory'>,
   limitMs: number,

@@ -34,7 +34,7 @@ export interface World extends PostgresPorts {
   readonly coordinator: Coordinator
   readonly log: Log
   readonly journal: Journal
-  /** The problems that an operator has to fix on this member. Each component reports its own. */
+  /** The problems that an administrator has to fix on this member. Each component reports its own. */
   readonly problems: MemberProblems
   /** What the local configuration currently says about this member. */
   readonly identity: () => Identity
@@ -54,7 +54,7 @@ export interface Identity {
   readonly tags: Tags
 }
 
-/** The HA core of one agent: the world, the agent's memory, and the work that runs beside the loop. */
+/** The HA core of one agent: its interfaces to the outside (`World`), the agent's memory, and the work that runs beside the loop. */
 export interface Ha extends World {
   readonly memory: Memory
   readonly actions: LongActions

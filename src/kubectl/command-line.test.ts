@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { parseCommandLine } from './command-line.ts'
 
-test('a pod may be named by its number, and the options of kubectl are handed on', () => {
+test('a pod can be named by its number alone, and the options for the namespace and the context are passed to kubectl', () => {
   assert.deepEqual(parseCommandLine('promote -n shop orders 1 --context east'.split(' ')), {
     command: { kind: 'promote', pod: 'orders-1' },
     cluster: 'orders',

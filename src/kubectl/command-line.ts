@@ -38,11 +38,11 @@ type Command =
 
 export interface CommandLine {
   readonly command: Command
-  /** It is empty for `ui`. */
+  /** The name of the cluster. It is empty for the command `ui`. */
   readonly cluster: string
   /** Every call of kubectl gets these flags. */
   readonly flags: readonly string[]
-  /** It is `null` if the command does not wait. */
+  /** How long the command waits for its result, or `null` if it does not wait. */
   readonly waitMs: number | null
 }
 

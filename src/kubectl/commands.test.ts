@@ -6,7 +6,10 @@ import type { Kubectl } from './kubectl.ts'
 
 const UNKNOWN = { isDone: false, text: 'Switchover status unknown after 2 seconds', isUnknown: true }
 
-/** Promotes shop-1 while the status names each of `leaders` in turn. @returns the last line of the output */
+/**
+ * Runs `promote` for shop-1. The operator gives `answer`, and successive reads of the cluster's status name each of `leaders` as the primary.
+ * @returns the last line of the output
+ */
 async function promote(answer: SwitchoverAnswer, ...leaders: string[]): Promise<string | undefined> {
   const cluster = (currentPrimary: string) => ({
     metadata: { annotations: { [SWITCHOVER_ANSWER]: JSON.stringify(answer) } },
@@ -28,6 +31,6 @@ test("if the old leader's pod ends before it reports the result, promote takes t
   await assert.rejects(promote(UNKNOWN, 'shop-0', 'shop-0'), /status unknown after 2 seconds/)
 })
 
-test('a refusal ends promote at once', async () => {
+test('if the switchover is refused, promote fails at once with the reason', async () => {
   await assert.rejects(promote({ isDone: false, text: 'shop-1 lags' }, 'shop-0', 'shop-1'), /shop-1 lags/)
 })

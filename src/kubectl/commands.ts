@@ -147,8 +147,9 @@ export async function backup(
 const PODS_MAX = 100
 
 /**
+ * Prints the log of one pod, or of all pods of the cluster.
  * @param flags for `kubectl logs`
- * @returns its exit code
+ * @returns the exit code of kubectl
  */
 export async function logs(
   { kubectl, name }: Invocation,

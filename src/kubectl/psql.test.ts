@@ -9,7 +9,7 @@ const pod = (name: string, role: string, ready = 'True', metadata: JsonObject = 
   status: { conditions: [{ type: 'Ready', status: ready }] },
 })
 
-/** @returns the arguments of kubectl */
+/** Runs the command `psql` in a namespace with the pods `items`, and returns the arguments with which it calls kubectl. */
 async function run(items: readonly JsonObject[], request: Partial<PsqlRequest> = {}, hasTerminal = false) {
   let shown: readonly string[] = []
   const kubectl = Object.assign(new Kubectl([]), {
@@ -41,7 +41,7 @@ test('psql runs in the ready leader of this cluster, in a replica, or in the nam
   assert.match(await target([pod('shop-1', 'standby_leader')]), /shop-1$/)
 })
 
-test('psql does not guess a leader', async () => {
+test('psql fails if no pod of the wanted role is ready, or if two pods claim to be the leader', async () => {
   await assert.rejects(run([pod('shop-0', 'replica')]), /shop has no ready leader/)
   await assert.rejects(run([pod('shop-0', 'primary')], { isForReplica: true }), /shop has no ready replica/)
   await assert.rejects(

@@ -5,7 +5,7 @@ import { type Invocation, memberPods } from './commands.ts'
 import { CLUSTERS } from './kubectl.ts'
 
 export interface PsqlRequest {
-  /** If this is `undefined`, the command chooses the leader, or a replica. */
+  /** The pod to run psql in. If this is `undefined`, the command chooses the leader, or with `isForReplica` a replica. */
   readonly pod: string | undefined
   readonly isForReplica: boolean
   readonly args: readonly string[]
@@ -19,7 +19,8 @@ const SCRIPT =
   'PGHOST=/run/postgresql PGUSER="$PGUSER_SUPERUSER" PGDATABASE=postgres PSQL_HISTORY=/dev/null exec psql "$@"'
 
 /**
- * @param hasTerminal false with a pipe at either end, where a terminal in the pod would change the line ends
+ * Runs psql in a pod of the cluster.
+ * @param hasTerminal false if the input or output is a pipe, whose line ends a terminal in the pod would change
  * @returns the exit code of psql
  */
 export async function psql({ kubectl, name }: Invocation, request: PsqlRequest, hasTerminal: boolean): Promise<number> {

@@ -20,7 +20,7 @@ test('after a failover that the operator has missed, one primary is listed and t
   assert.match(text, /db-1 +\| primary +\| running/)
 })
 
-test('a status is stale if it says Running beside a pod that is not ready, and not if the pods agree', () => {
+test("a cluster's status is called stale if it says Running while a pod is not ready, and not if all pods are ready", () => {
   assert.match(shown(pod('db-0', 'primary', 1), pod('db-1', 'replica', 1, 'False')), /stale: pod db-1 is not ready/)
   assert.doesNotMatch(shown(pod('db-0', 'primary', 1), pod('db-1', 'replica', 1)), /stale/)
 })
@@ -29,7 +29,7 @@ test('two primaries on one timeline are both shown', () => {
   assert.doesNotMatch(shown(pod('db-0', 'primary', 2), pod('db-1', 'primary', 2)), /former/)
 })
 
-test('the status shows that Writable or NodesHealthy is unknown', () => {
+test('the output shows the conditions Writable and NodesHealthy with their messages when they are Unknown', () => {
   const conditions = ['Writable', 'NodesHealthy'].map((type) => ({ type, status: 'Unknown', message: 'why' }))
   const status = { PostgresClusterStatus: 'Running', observedGeneration: 1, phase: 'Healthy', conditions }
   const cluster = { metadata: { name: 'db', generation: 1 }, status }

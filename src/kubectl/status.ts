@@ -109,7 +109,10 @@ function podRow(pod: JsonObject, status: JsonObject, pods: readonly JsonObject[]
   ]
 }
 
-/** @param pods all pods of its cluster */
+/**
+ * Describes the pod's state for the table of members.
+ * @param pods all pods of its cluster
+ */
 export function podState(pod: JsonObject, pods: readonly JsonObject[]): string {
   if (textAt(pod, 'metadata', 'deletionTimestamp') !== '') return 'Terminating'
   if (isDeposed(pod, pods)) return 'unknown'

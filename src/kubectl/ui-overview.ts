@@ -7,7 +7,7 @@ import { memberKeyOf } from '../operator/core/member-key.ts'
 import { ordinalOf } from '../operator/core/names.ts'
 import { podState, whyStale } from './status.ts'
 
-/** Kubernetes knows only a part of what an agent reports of a member. */
+/** A cluster as the page lists it. Its members lack some fields, because Kubernetes knows only a part of what an agent reports. */
 export type ListedCluster = Omit<ManagedCluster, 'members'> & { readonly members: readonly Partial<MemberState>[] }
 
 /** @param allPods the namespace's pods, or `null` if the user may not list them */

@@ -50,7 +50,7 @@ function page(
   return { created, send, list: async () => readKubernetesOverview(JSON.parse((await send('GET')).body)) }
 }
 
-test('the page names the version that runs and the poolers, and is not green while archiving fails', async () => {
+test("the page shows a cluster's running PostgreSQL version and its poolers, and does not show it as healthy while archiving fails", async () => {
   const status = { PostgresClusterStatus: 'Running', majorVersion: '17', poolers: [{ name: 'orders-pooler' }] }
   const listed = async (conditions: readonly JsonObject[]) => {
     const spec = { postgresql: { version: '18' } }
@@ -71,7 +71,7 @@ test('the form accepts the longest cluster name that the operator accepts, and n
   )
 })
 
-test('the manifest that is shown is the one that is created, and the operator understands all of it', async () => {
+test('the form creates exactly the manifest that it previews, and the operator ignores none of its fields', async () => {
   const { created, send } = page()
   assert.equal((await send('POST', FILLED)).status, 201)
   const shown = manifestText(manifestOf(readForm(FILLED), 'shop'))
@@ -86,7 +86,7 @@ test('the manifest that is shown is the one that is created, and the operator un
   assert.equal(spec.patroni.dynamic['synchronous_cross_site'], 'prefer_remote')
 })
 
-test('the team, the source ranges and the DNS name reach the Service, and each backup storage is understood', async () => {
+test("the form's team and each kind of backup storage give a valid manifest, its source ranges and DNS name reach the Service, and invalid values are refused", async () => {
   const { created, send } = page()
   for (const backup of Object.keys(BACKUP_STORAGES))
     await send('POST', { ...FILLED, backup, account: 'shop', claim: 'nfs', endpoint: 'https://s3.example' })
@@ -120,7 +120,7 @@ test('the form offers and accepts only the versions that the active operator pub
   assert.match((await page().send('GET', {}, 'versions')).body, /no operator runs in the namespace ops/)
 })
 
-test('a wrong field is named with its value, and nothing is created', async () => {
+test('a form with invalid fields creates nothing, and the error names each field with its value', async () => {
   const { created, send } = page()
   const { status, body } = await send('POST', { name: 'Orders', volume: '10 GB', instances: 0 })
   assert.deepEqual([status, created], [400, []])
@@ -128,7 +128,7 @@ test('a wrong field is named with its value, and nothing is created', async () =
   assert.equal((await send('DELETE')).status, 405)
 })
 
-test('a new cluster shows its steps and why a pod waits; without access to pods it is still listed', async () => {
+test('the page shows the unfinished steps of a new cluster and why a pod is pending, and lists the cluster even if the user cannot list pods', async () => {
   const status = { PostgresClusterStatus: 'Creating', observedGeneration: 1, phase: 'Degraded', readyInstances: 1 }
   const cluster = { metadata: { name: 'orders', generation: 1 }, spec: { numberOfInstances: 2 }, status }
   const conditions = [{ type: 'PodScheduled', status: 'False', message: 'Insufficient memory' }]

@@ -28,7 +28,7 @@ const RIGHTS: readonly (readonly [string, RoleFlag])[] = [
   ['rolbypassrls', 'bypassrls'],
 ]
 
-/** Users and databases follow the manifest, as soon as there is a primary. @returns what went wrong */
+/** Creates and updates the manifest's users and databases, as soon as there is a primary. @returns what went wrong */
 export async function keepDatabases(
   scope: ReconcileScope,
   { leader, members }: Pick<Observation, 'leader' | 'members'>,
@@ -166,7 +166,7 @@ async function serverFacts(client: Client, roles: readonly Role[]): Promise<Serv
   }
 }
 
-/** Compares the password with the stored verifier. Otherwise it would be set, logged and replicated in each reconcile. */
+/** Whether the stored SCRAM verifier matches the password. Without this check the password would be set, logged and replicated in each reconcile. */
 function isPasswordOf(secret: string, password: string): boolean {
   const salt = /^SCRAM-SHA-256\$4096:([^$]+)\$/.exec(secret)?.[1]
   return salt !== undefined && scramSecret(password, Buffer.from(salt, 'base64')) === secret

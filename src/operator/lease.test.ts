@@ -10,7 +10,7 @@ import { Lease } from './lease.ts'
 const quiet = (): void => {}
 const log = { debug: quiet, info: quiet, warning: quiet, error: quiet, critical: quiet }
 
-test('only one operator works, and when it is cut off it stops before another begins', async () => {
+test('only the operator that holds the Lease works, and when it is cut off from the API server it stops before another begins', async () => {
   let nowMs = 0
   let sleepers: { atMs: number; wake: () => void }[] = []
   const sleep = (ms: number): Promise<void> => new Promise((wake) => sleepers.push({ atMs: nowMs + ms, wake }))

@@ -36,7 +36,10 @@ export class Lease {
     this.#reference = { apiVersion: 'coordination.k8s.io/v1', kind: 'Lease', ...names }
   }
 
-  /** Runs `work` whenever this operator holds the Lease, until the signal aborts. The signal of `work` aborts when the Lease is in doubt. */
+  /**
+   * Runs `work` whenever this operator holds the Lease, until the signal aborts. The signal of `work` aborts when the Lease is lost or was not
+   * renewed in time.
+   */
   async whileHeld(work: (signal: AbortSignal) => Promise<void>, signal: AbortSignal): Promise<void> {
     const { clock, log } = this.#deps
     let told = ''

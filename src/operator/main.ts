@@ -101,8 +101,8 @@ async function perform(args: readonly string[]): Promise<number> {
   // Operators with the same clusters share a Lease.
   const share = createHash('sha256').update(`${controllerId} ${watched}`).digest('hex').slice(0, 8)
   const versions = await imageVersions(api, settings, own, budgetOf(systemClock, START_MS, end.signal))
-  // Only the default operator publishes its versions, because the form of `kubectl matriarch ui` creates clusters without a controller
-  // annotation.
+  // Only an operator without `CONTROLLER_ID` publishes its image's PostgreSQL versions. They are for the form of `kubectl matriarch ui`, which
+  // creates clusters without a controller annotation.
   const annotations = { [IMAGE_VERSIONS]: (controllerId === '' && versions.join()) || null }
   const lease = new Lease(
     { ...common, identity: hostname(), annotations },

@@ -48,7 +48,7 @@ export class OwnedObjects {
     if (isGone || (before && before.version !== now.version)) this.#changed(now)
   }
 
-  /** @param all the objects that exist now */
+  /** Reports each known object that is missing from `all`, the list of the objects that exist now. */
   noticeAbsent(all: readonly JsonObject[]): void {
     const present = new Set(all.map(keyOf))
     for (const [key, object] of this.#known) {

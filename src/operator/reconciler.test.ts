@@ -25,7 +25,7 @@ const log = { debug: () => {}, info: () => {}, warning: () => {}, error: () => {
 
 const authority = newAuthority('shop CA', { fromMs: 0, untilMs: Date.parse('2100-01-01') })
 
-/** The API server answers with the Secret as it stores it. */
+/** Returns the fake API server's answer to a write. For a Secret, that is its `stringData` as base64 `data`. */
 function created(key: string, body: unknown): JsonObject {
   if (key !== 'secrets') return {}
   const entries = Object.entries<string>(JSON.parse(String(body)).stringData ?? {})
@@ -112,7 +112,7 @@ test('a changed subPath leaves the StatefulSet as it is, because it would hide t
   assert.match(writes, /spec.volume.subPath/)
 })
 
-test('the old manifest of a promoted standby cluster does not demote it', async (t) => {
+test('a standby cluster that was promoted is not demoted again, even if its manifest still has spec.standby', async (t) => {
   const { deps, manifest } = site({ standby: { standby_host: 'source' } }, { 'services/shop-pods': {} })
   const agent = new MatriarchClient({ url: 'http://127.0.0.1:1' })
   const { mock } = t.mock.method(agent, 'configure', async () => ({}))
@@ -184,7 +184,7 @@ for (const mistake of [INVALID, { tls: { secretName: 'own', caFile: 'missing' } 
 const UPGRADE = { step: 1, phase: 'preparing', leader: 'shop-0', old: { major: 17, system: '1' }, new: { major: 18 } }
 
 for (const configuration of [{ synchronous_mode: 'quorum' }, { upgrade_in_place: UPGRADE }])
-  test(`a mistake in the manifest does not let a drain bypass ${Object.keys(configuration).join()}`, async (t) => {
+  test(`while the manifest is invalid, a drain causes no switchover that ${Object.keys(configuration).join()} in the dynamic configuration rules out`, async (t) => {
     const { objects, switchovers } = members(t, configuration)
     await site(INVALID, { ...objects, ...DRAIN }).writesOfLook()
     assert.deepEqual(switchovers(), [])
@@ -292,7 +292,7 @@ test('while a change of the configuration reaches the members, the status report
   assert.match(await writesWith([refusal]), /spec.postgresql.parameters.work_mem: PostgreSQL refuses/)
 })
 
-test('a misspelt field of a clone is refused: the clone would get other data', async () => {
+test('a misspelt field of spec.clone is refused and not ignored, because the clone would get other data than intended', async () => {
   assert.match(
     await site({ clone: { cluster: 'old', timestmp: 'x' } }).writesOfLook(),
     /spec.clone.timestmp is unknown/,
@@ -332,7 +332,7 @@ test('a deleted cluster is removed only with the annotations that the settings d
   }
 })
 
-test('a step that times out or throws blocks neither the status nor a drain', async (t) => {
+test('if the write of the StatefulSet times out or throws, the status is still written and the leader still leaves a drained node', async (t) => {
   for (const throws of [false, true]) {
     const { objects, switchovers } = members(t)
     const { deps, call, writesOfLook } = site(TLS, { ...objects, ...DRAIN })
@@ -363,7 +363,7 @@ const encoded = (data: Readonly<Record<string, string>>): JsonObject => ({
   data: Object.fromEntries(Object.entries(data).map(([key, value]) => [key, btoa(value)])),
 })
 
-test('a system password is never generated for existing data: it is restored, or the status names the missing Secret', async () => {
+test("if a system user's Secret is missing and the cluster has data, no password is generated: the old one is restored, or the status names the missing Secret", async () => {
   const objects = {
     'configmaps/shop-config': { metadata: { labels: { 'cluster-name': 'shop' }, annotations: { initialize: '1' } } },
     'secrets/standby.shop.credentials.postgresql.acid.zalan.do': null,
@@ -436,7 +436,7 @@ function reports(t: TestContext, state: JsonObject): void {
   t.mock.method(MatriarchClient.prototype, 'state', async () => state)
 }
 
-test("the primary's Service ignores readiness, unless a deposed primary could keep its label", async (t) => {
+test("the primary's Service publishes pods that are not ready, unless an agent is older than 5.1 or two pods have the primary's label", async (t) => {
   const { objects } = members(t)
   const ignoresReadiness = async (versions: readonly string[], roles: readonly string[], service = 'shop') => {
     const items = objects.pods.items.map((pod, i) => {
@@ -457,11 +457,23 @@ test("the primary's Service ignores readiness, unless a deposed primary could ke
 
 const HOUR_S = 3600
 for (const [what, ofLeader, ofReplica, code, count] of [
-  ['leaves a node that stays NotReady', ['Unknown', 90], ['True', HOUR_S], 'writable', 1],
+  ['is switched away from a node that has been NotReady for 90 s', ['Unknown', 90], ['True', HOUR_S], 'writable', 1],
   ['stays on a node that has just become NotReady', ['Unknown', 5], ['True', HOUR_S], 'writable', 0],
   ['stays while all nodes are NotReady', ['Unknown', 90], ['Unknown', 90], 'writable', 0],
-  ['stays while the nodes return from an outage', ['Unknown', 90], ['True', 5], 'writable', 0],
-  ['is not asked to hand over without the API server', ['Unknown', 90], ['True', HOUR_S], 'writable-without-store', 0],
+  [
+    "stays on a NotReady node if the replica's node has only just become Ready again",
+    ['Unknown', 90],
+    ['True', 5],
+    'writable',
+    0,
+  ],
+  [
+    'stays on a NotReady node if its agent cannot reach the DCS',
+    ['Unknown', 90],
+    ['True', HOUR_S],
+    'writable-without-store',
+    0,
+  ],
 ] as const)
   test(`the leader ${what}`, async (t) => {
     const { objects, switchovers } = members(t)
@@ -487,7 +499,7 @@ function settledSite(t: TestContext, nodes: Readonly<Record<string, JsonObject>>
   return { deps: { ...deps, api, settings: { ...settings, enable_database_access: false } }, switchovers }
 }
 
-test("after an outage of the API server, the leader's kubelet gets a minute to report", async (t) => {
+test('after an outage of the API server, the operator waits a minute before it switches the leader away from a NotReady node', async (t) => {
   // The outage began when only the leader's node had been marked NotReady.
   const nodes = { ...nodeObject(0, 'Unknown', 600), ...nodeObject(1, 'True', HOUR_S) }
   for (const spec of [TLS, INVALID]) {
@@ -512,7 +524,7 @@ test('a cluster is polled while the node of a ready pod is not ready', async (t)
 
 const STRICT = { ...TLS, numberOfInstances: 3, patroni: { synchronous_mode: true, synchronous_mode_strict: true } }
 
-test('only a strict cluster with more than two members gets the disruption budget that keeps one replica', async () => {
+test('only a cluster in strict mode with more than two members gets the disruption budget that keeps one replica', async () => {
   assert.match(
     await site(STRICT).writesOfLook(),
     /^poddisruptionbudgets\/shop\.standby .*"minAvailable":1,.*"spilo-role":"replica"/m,
@@ -536,7 +548,7 @@ function conditionIn(writes: string, type: string): string | undefined {
     .join(': ')
 }
 
-test("Writable is the agents' verdict, and a cluster that takes no writes is reconciled again soon", async (t) => {
+test('the condition Writable follows the state that the agents report, and a cluster that is not writable is reconciled again soon', async (t) => {
   const { objects } = members(t, dynamicConfiguration(site(TLS).manifest(), settings))
   for (const [code, expected] of [
     ['writable', 'True: shop-0 is the leader'],
@@ -590,7 +602,7 @@ test("a primary that is missing from its Service's endpoints is not Writable", a
   assert.match(conditionIn(await writesWith({ addresses: [own, { ip: '127.0.0.2' }] }), 'Writable') ?? '', /^Unknown/)
 })
 
-test('a replica on a lost node is not counted as ready by its old member key', async (t) => {
+test('a replica whose pod is not ready and whose agent does not answer is not counted in readyInstances, whatever its member key says', async (t) => {
   const { objects } = members(t)
   reports(t, { ...WRITABLE, members: [{ name: 'shop-1', answers: false }] })
   const items = objects.pods.items.map((pod, i) => (i === 0 ? pod : { ...pod, status: { podIP: '127.0.0.1' } }))
@@ -740,7 +752,7 @@ test("the status reports a drain that a pod's label blocks: critical-operation, 
   assert.match(await saidWith({ 'critical-operation': 'true' }, {}), /^True/)
 })
 
-test('a leader whose node does not answer is asked once, and Writable becomes Unknown before any other work', async (t) => {
+test("if the leader does not answer, Writable becomes Unknown before the disruption budgets are written, and the cluster's state is requested only once", async (t) => {
   const { objects } = members(t, { ttl: 30 })
   const agent = MatriarchClient.prototype
   const topology = await agent.cluster()
@@ -786,7 +798,7 @@ async function afterChange(t: TestContext, change: JsonObject, answers: Readonly
 const FULL_QUOTA =
   'exceeded quota: q, requested: limits.memory=2Gi, used: limits.memory=2Gi, limited: limits.memory=2Gi'
 
-test("a template that cannot run reaches neither the StatefulSet nor a pod, and a Warning has Kubernetes' reason", async (t) => {
+test("a change under which pods could not be created or started touches neither the StatefulSet nor a pod, and a Warning gives Kubernetes' reason", async (t) => {
   for (const [change, answers, reason] of [
     [{ resources: { limits: { memory: '2Gi' } } }, { 'POST pods': FULL_QUOTA }, /exceeded quota: q/],
     [{ envFrom: [{ configMapRef: { name: 'absent' } }] }, {}, /ConfigMap ..absent.. not found/],
@@ -798,7 +810,7 @@ test("a template that cannot run reaches neither the StatefulSet nor a pod, and 
   }
 })
 
-test('a check that lacks a permission is named in a condition, and the change goes on', async (t) => {
+test('if the operator lacks the permission for a dry run of the new pod, the condition ChangeChecked says so, and the change is applied anyway', async (t) => {
   const writes = await afterChange(
     t,
     { dockerImage: 'next' },
@@ -808,7 +820,7 @@ test('a check that lacks a permission is named in a condition, and the change go
   assert.match(conditionIn(writes, 'ChangeChecked') ?? '', /^Unknown: .*admission and quotas: User/)
 })
 
-test('a switchover whose answer is lost is a failure only if the leader has not changed', async (t) => {
+test('a switchover request that ends in an error causes a warning only if the leader has not changed', async (t) => {
   for (const hasMoved of [true, false]) {
     const { deps } = settledSite(t, DRAIN)
     const agent = MatriarchClient.prototype

@@ -35,7 +35,8 @@ export async function remove(scope: Scope, object: JsonObject): Promise<string |
   const finalizers = listAt(object, 'metadata', 'finalizers')
   if (!finalizers.includes(FINALIZER)) return null
   const others = finalizers.filter((finalizer) => finalizer !== FINALIZER)
-  // The finalizer is there only for deletion protection, or from earlier settings, so nothing is deleted.
+  // Without `enable_finalizers`, the finalizer was there only for deletion protection or from earlier settings. It is removed, and nothing is
+  // deleted.
   if (!settings.enable_finalizers) return setFinalizers(scope, object, others)
   const stopped = await deleteAll(scope, object, [
     ...(settings.logical_backup_docker_image === '' ? [] : [['batch/v1', 'CronJob'] as const]),

@@ -15,9 +15,9 @@ export interface PlacedPod {
   readonly name: string
   readonly cluster: string
   readonly node: string
-  /** It is empty if the pod is not ready or is terminating. */
+  /** The pod's IP address. It is empty if the pod is not ready or is terminating. */
   readonly ip: string
-  /** It is `null` for a member. */
+  /** The name of the pod's pooler Deployment, and the pod's UID. It is `null` for a member's pod. */
   readonly pooler: { readonly name: string; readonly uid: string } | null
 }
 
@@ -38,7 +38,7 @@ const PROBE_MS = 1500
 const POOLER_LOST_ROUNDS = 2
 /** A silent member is reported for this many rounds. By then Kubernetes has marked the pods of a lost node, so a longer silence has another cause. */
 const RECENT_ROUNDS = 30
-/** This is the agent's port. No pooler listens there, so a pooler's kernel answers, however busy PgBouncer is. */
+/** The probes connect to the agent's port. Nothing listens there in a pooler pod, so the kernel answers with a refusal, however busy PgBouncer is. */
 const PORT = 8008
 
 export class SilentNodes {

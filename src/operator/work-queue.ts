@@ -1,13 +1,16 @@
 import { type Instant, later } from '../cluster/time.ts'
 import type { Clock } from '../ports/clock.ts'
 
-/** Each lane has its own workers, so work never waits for work of another lane. An item that is due in two lanes takes the first. */
+/**
+ * Each lane has its own workers, so work never waits for work of another lane. An item that is due in two lanes runs in the one that is listed
+ * first.
+ */
 const LANES = [
-  /** A user waits for it. */
+  /** A user is waiting for the result. */
   'urgent',
-  /** Something is under way. */
+  /** A change of the item is under way. */
   'progress',
-  /** No change is known. */
+  /** A periodic check of an item that is not known to have changed. */
   'routine',
 ] as const
 export type Lane = (typeof LANES)[number]

@@ -55,7 +55,7 @@ export interface BackgroundProcess extends BackendUse {
   readonly type: string
 }
 
-/** Shares are of all processors together, from 0 to 1; sizes are bytes. */
+/** The host's load and memory. A share is a fraction (0 to 1) of all processors together, and sizes are in bytes. */
 export interface HostActivity {
   readonly processors: number
   /** The shares cover the time since the previous sample. `null` if there was no sample in the last seconds. */

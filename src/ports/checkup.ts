@@ -1,6 +1,6 @@
 /** What a member finds in its own PostgreSQL. Each member checks itself, because a standby has the primary's catalogs but its own libraries. */
 export type ServerCheckup = {
-  /** `17.4` */
+  /** PostgreSQL's version, such as `17.4`. */
   readonly version: string
   /** This lists only the settings that all members should agree on. None of them can hold a secret. */
   readonly settings: Readonly<Record<string, string>>
@@ -11,7 +11,7 @@ export type ServerCheckup = {
   readonly unlisted_plugins: readonly string[]
   /** Collations of databases, indexes and partition keys that have another version on this host than the catalog records. */
   readonly changed_collations: readonly string[]
-  /** The first few of each database, as `database.schema.table`. */
+  /** The first few unlogged tables of each database, as `database.schema.table`. */
   readonly unlogged_tables: readonly string[]
   /** Temporary slots are left out. */
   readonly physical_slots: readonly string[]
@@ -23,10 +23,10 @@ export type ServerCheckup = {
 export type LatentFault = {
   readonly code: string
   readonly severity: 'error' | 'unknown' | 'warning' | 'note'
-  /** `matriarch observe` serves this text without credentials, so it holds no access rule and no value of a setting. */
+  /** `matriarch observe` serves this text without credentials, so it quotes no pg_hba.conf rule and no value of a setting. */
   readonly text: string
   readonly todo: string
-  /** The access rules that the text refers to. */
+  /** The pg_hba.conf rules that the text refers to. */
   readonly quotes?: readonly string[]
 }
 

@@ -66,18 +66,18 @@ export interface MemberStatus {
   /** These include the tags that the agent overrides for a while, such as `nosync` on a standby that is about to stop. */
   readonly effectiveTags: Tags
   readonly pendingRestart: Readonly<Record<string, { readonly old_value: string; readonly new_value: string }>>
-  /** These faults need an operator. The field is absent if there are none. */
+  /** These faults need an administrator. The field is absent if there are none. */
   readonly problems?: readonly MemberProblem[]
   readonly ignoredSettings?: string | null
   /** The field is absent while the server makes progress. */
   readonly progress?: ProgressVerdict
-  /** Only a leader with fast failover sets this. */
+  /** The longest recent gaps between the heartbeats of fast failover. Only a leader with fast failover sets this. */
   readonly silences?: SilenceReport | null
   /** Only a server that archives its WAL sets this. */
   readonly archiving?: Archiving | null
   /** Only the leader of a cluster that manages its backups sets this. */
   readonly backups?: BackupFigures | null
-  /** This has the same form as in the member key. */
+  /** The scheduled restart, in the same form as in the member key. */
   readonly scheduledRestart: JsonObject | null
   readonly failsafeActive: boolean
   readonly watchdogFailed: boolean
@@ -87,7 +87,7 @@ export interface MemberStatus {
   readonly onDeadTimeline?: boolean
   /** Where the WAL ends, for a server that is about to start. `unread` until the agent has read it; `null` or absent if no start is pending. */
   readonly walOnDisk?: WalOnDisk | 'unread' | null
-  /** The member's vote rests on this proof of where its WAL ends. It is absent if there is no proof. */
+  /** How the agent has established where this standby's WAL ends, which its vote in an election relies on. It is absent if the end is not certain. */
   readonly walProof?: Voter['proof']
   readonly isIncomplete?: Voter['isIncomplete']
   readonly heardTimeline?: Voter['heardTimeline']
@@ -142,7 +142,7 @@ export interface AgentControl {
   readonly warming?: WarmingApi | undefined
   /** Only a member of the coordinator group of a Citus formation has this. */
   readonly coordinator?: CoordinatorApi
-  /** One message of fast failover from another member. */
+  /** Answers one message of fast failover from another member. */
   receivePeerLease?(request: PeerLeaseRequest): PeerLeaseAnswer
   /** Opens or closes this cluster to clients as the record of a major upgrade in the DCS demands, and answers when that is done. */
   followUpgrade?(budget: Budget): Promise<RequestAnswer>

@@ -82,7 +82,7 @@ export interface Dcs {
   renew(view: ClusterView, budget: Budget, mayCreate?: boolean, status?: Status): Promise<StoreOutcome<Lease>>
   /** This DCS stores `status` together with the lock, so a renewal that leaves it out costs a second request. */
   readonly renewalTakesStatus: boolean
-  /** The DCS may end a session before its time, without the leader noticing. */
+  /** Whether this kind of DCS can end the leader's session before its `ttl` is over, without the leader noticing. */
   readonly losesSessions?: boolean
   /** Writes the leader key even if another member holds it. Only the end of a bootstrap does that. */
   take(budget: Budget): Promise<StoreOutcome<Lease>>

@@ -44,7 +44,7 @@ export interface LostMember {
   readonly apiUrl: string | null
   /** The time since the member's agent last ran, accurate to about `loop_wait`. */
   readonly goneForMs: number
-  /** These come from the last member key, if that says why the agent exited. */
+  /** The problems from the member's last key, if they say why its agent exited. */
   readonly lastProblems?: readonly MemberProblem[]
   readonly raftAddress?: string | undefined
 }
@@ -64,11 +64,11 @@ export interface Prospect {
   readonly member: string
   readonly verdict: Verdict
   readonly detail?: Position
-  /** Why an election rule excludes the member, if `verdict` has no value for that rule. */
+  /** The reason why an election rule excludes the member, for rules that have no `verdict` value of their own. */
   readonly because?: string
   /** The member is fit, but with the present WAL positions another member wins. */
   readonly yields?: true
-  /** Why the verdict is only an estimate, in words that follow the member's name. */
+  /** Why the verdict is only an estimate. Messages print this text after the member's name. */
   readonly unknown?: string
 }
 
@@ -107,10 +107,7 @@ export interface WalSample {
 export interface Insight {
   /** Returns the last view that was read from the DCS, also during an outage. It is `null` before the first read. */
   view(): ClusterView | null
-  /**
-   * Returns the age of the last view, or of the agent if there is no view. While the DCS is silent, it is the time since the last answer. Steps
-   * of the wall clock do not affect it.
-   */
+  /** Returns the time since the DCS last answered, or since the agent started if it never has. Changes of the wall clock do not affect it. */
   storeHeardMsAgo(): number
   /**
    * Whether the DCS has stopped answering, even if the loop has not noticed yet. The answer is valid only if this is called every second or two.

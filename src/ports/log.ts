@@ -1,4 +1,4 @@
-/** Where messages for operators go. Levels and names as in the configuration section `log`. */
+/** The log that administrators read. Its levels and their names are those of the configuration section `log`. */
 export interface Log {
   /** If this is false, `debug` discards its text, so a caller with thousands of lines a second need not format them. */
   readonly isDebug?: boolean

@@ -16,7 +16,7 @@ export interface RevocableLock {
   ping(budget: Budget): Promise<StoreOutcome>
   /**
    * Gives our leader key a new version; never creates it. `refused`: it is gone or another member's.
-   * @param replaces the last version that other members were told
+   * @param replaces the version of the leader key that this member last announced to the voters
    */
   rewriteLock(replaces: Version | null, budget: Budget): Promise<StoreOutcome<Version>>
   /** Deletes another member's leader key at that version. `refused`: it has another version, or is gone. */
@@ -46,7 +46,7 @@ export interface PeerGuard {
   extend(until: Instant): void
   /**
    * Checks that the guard runs, and that the running postmaster is the bound one.
-   * @param byPid only checks that the process id exists, which is also what keeps PostgreSQL from starting a second postmaster
+   * @param byPid it suffices that a process with the bound ID exists. PostgreSQL starts no second postmaster in that case either.
    */
   isWatching(byPid?: boolean): boolean
   /** Uses the guard's own clock, which keeps counting while the host is suspended. */
@@ -68,7 +68,10 @@ export interface FastFailoverHooks {
   state(): FastFailoverState | null
   /** The longest gaps between heartbeats in the last 24 hours. `null` if this member is not the leader, or has sent no heartbeats. */
   silences(): SilenceReport | null
-  /** The voters that have just missed their heartbeats: for a whole timeout, or for half of it if too few are left to renew the lease. */
+  /**
+   * The voters that have not answered heartbeats for a whole timeout. Half of the timeout suffices if too few other voters are left to renew the
+   * lease.
+   */
   lostVoters(): readonly string[]
   /**
    * Disarms fast failover before PostgreSQL is started, because the guard would not know the new postmaster.

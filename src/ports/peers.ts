@@ -12,7 +12,7 @@ export type PeerStatus =
       readonly name: string
       /** The member's agent does answer, and says that its server is stopped, or at least is no primary. */
       readonly stopped?: true
-      /** The member's server runs as a standby, but the end of its WAL is not proven. Only an operator's request promotes it. */
+      /** The member's server runs as a standby, but the end of its WAL is not known for certain. Only a manual failover or switchover promotes it. */
       readonly unproven?: true
       /**
        * The member's agent is about to start its server, which may then take over from this position or a later one. The value is `null` if
@@ -26,7 +26,7 @@ export type PeerStatus =
       readonly kind: 'reachable'
       readonly name: string
       readonly inRecovery: boolean
-      /** 0 for a primary. */
+      /** Where the standby's WAL ends. It is 0 for a primary. */
       readonly lsn: WalEnd
       /**
        * The leader that this standby follows, as in `Vote`. Patroni and older releases leave this out, and their `lsn` may be that of an

@@ -55,7 +55,10 @@ export interface TimelineHistory {
 export interface ShutdownPositions {
   /** The start of the shutdown checkpoint record, which a successor must have received. */
   readonly checkpoint: Lsn
-  /** The start of the WAL switch record before it, if archiving made one, and otherwise the same position. The `status` key publishes `previous`. */
+  /**
+   * The start of the WAL switch record just before the shutdown checkpoint, if archiving made one, and otherwise the same as `checkpoint`. The
+   * `status` key publishes this position.
+   */
   readonly previous: Lsn
 }
 

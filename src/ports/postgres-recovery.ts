@@ -6,7 +6,7 @@ import type { Upstream } from './upstream.ts'
 
 /** Brings a server that has crashed or diverged back into the history of the cluster (spec postgres.md 6). */
 export interface Recovery {
-  /** Why pg_rewind cannot be used here, in words for the operator; `null`: it can. */
+  /** Why pg_rewind cannot be used here, as a message for the administrator; `null`: it can. */
   rewindObstacle(signal: AbortSignal): Promise<string | null>
   readonly removeOnRewindFailure: boolean
   readonly removeOnDivergedTimelines: boolean

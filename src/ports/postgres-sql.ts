@@ -23,8 +23,10 @@ export interface ServerSql {
   /** Resumes a replay that the server has paused because its settings are lower than the primary's. One that a DBA has paused stays paused. */
   resumeReplay(signal: AbortSignal): Promise<void>
   /**
-   * Terminates the sessions that block WAL replay. @returns their process ids
-   * @param when `always` also ends a pause of replay; `unless raised` does nothing where `max_standby_streaming_delay` is -1 or above its default
+   * Terminates the sessions that block WAL replay.
+   * @param when with `always`, a paused replay is resumed too; with `unless raised`, nothing is done if `max_standby_streaming_delay` is -1 or above
+   * its default
+   * @returns the process IDs of those sessions
    */
   unblockReplay(signal: AbortSignal, when: 'always' | 'unless raised'): Promise<readonly number[]>
   /** `null`: the server does not answer. The method is absent where no status is asked for, as in the simulator. */
@@ -125,7 +127,7 @@ export interface Observation {
 export interface ServerActivity {
   /** How many more connections the server accepts from roles that may not use the reserved connections. */
   readonly freeConnections: number
-  /** A client is waiting for a read or a write. */
+  /** A client's session is waiting for a disk read or write. */
   readonly waitsForIo: boolean
   /** Wait event of the process that replays WAL. */
   readonly startupWait: string | null

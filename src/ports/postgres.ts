@@ -9,9 +9,9 @@ import type { ServerSql } from './postgres-sql.ts'
 import type { StandbyRole, Upstream } from './upstream.ts'
 
 /**
- * The agent reaches its PostgreSQL through one port for each subject. Facts are cheap to read and current. Procedures take as long as they
- * must within their limit, and end early when the signal aborts. No port decides whether to start, stop or promote, because `ha/` does
- * that.
+ * The interfaces (ports) through which the agent reaches its PostgreSQL, one for each subject. Their properties are cheap to read and current. Their
+ * long-running methods keep to their time limits, and end early when the signal aborts. No port decides whether to start, stop or promote, because
+ * `ha/` does that.
  */
 export interface PostgresPorts {
   readonly postgres: LocalServer
@@ -30,7 +30,7 @@ export interface PostgresPorts {
 /** Whether this member's server runs, and which role it has in the cluster. */
 export interface LocalServer {
   readonly role: Role
-  /** The procedures of the other ports change this while they run. */
+  /** The methods of the other ports, such as a start or a stop, change this state while they run. */
   readonly state: InstanceState
   readonly stateSince: Instant
   /** Changes the role that the cluster sees, without doing anything to the server. */
@@ -109,7 +109,7 @@ export type StopMode = 'smart' | 'fast' | 'immediate'
 
 export interface StopRequest {
   readonly mode: StopMode
-  /** A CHECKPOINT before the signal keeps the shutdown itself short. */
+  /** Whether to run CHECKPOINT before the server is told to stop, which keeps the shutdown itself short. */
   readonly checkpoint: boolean
   /** After this time the stop escalates, up to SIGKILL. With `null` it may take any time. */
   readonly limitMs: number | null
@@ -137,15 +137,15 @@ export interface StopRequest {
   /** The stop is part of a restart, so the state stays `restarting` and no callback is fired. */
   readonly forRestart?: boolean
   /**
-   * The caller takes the server for a standby. In a pause the stop fails if the DBA promotes that server: it is left running, or
-   * started again as a primary if the promotion ends during the stop.
+   * Set this if the caller assumes that the server is a standby. If a DBA promotes the server during a pause, the stop then fails: the server is
+   * left running, or is started again as a primary if the promotion ends during the stop.
    */
   readonly unlessPromoted?: boolean
 }
 
 export type CallbackName = 'on_start' | 'on_stop' | 'on_restart' | 'on_reload' | 'on_role_change'
 
-/** The operator's scripts for changes of the server (spec postgres.md 9). */
+/** The user's callback scripts, which run when the server starts, stops or changes its role (spec postgres.md 9). */
 export interface Callbacks {
   /** Whether any callback but `on_reload` has been fired since the agent started, even one that is not configured. */
   readonly attempted: boolean

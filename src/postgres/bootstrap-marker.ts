@@ -1,9 +1,9 @@
 /*
- * initdb or a restore leaves a database that PostgreSQL would start, although it lacks its roles and the work of `post_bootstrap`,
- * and perhaps the end of its recovery.
+ * initdb or a restore leaves a database that PostgreSQL would start, although it lacks its roles and the work of `post_bootstrap`, and perhaps
+ * the end of its recovery.
  *
  * Invariants:
- * - The marker stays until that setup has succeeded, and until then only the agent that has made the database may start it.
+ * - A marker file stays with such a database until its setup has succeeded, and until then only the agent that has made the database may start it.
  * - Only that agent deletes the database, and only if initdb has made it.
  */
 import { join } from 'node:path'

@@ -5,24 +5,33 @@ import type { SignOfPrimary } from '../leadership/facts.ts'
 
 /** What this member has noted while no member had the lock, and why it last gave the lock back itself. Written only by leadership/free-lock.ts. */
 export interface FreeLock {
-  /** The first cycle that saw no leader. */
+  /** When this member first saw that the lock was free. */
   readonly since: Instant | null
   /** Since when another member has been about to start its server; `null`: none is. */
   readonly startSeenAt: Instant | null
   /** Since when a standby that will not lead has had more WAL than this member; `null`: none has. */
   readonly aheadSeenAt: Instant | null
-  /** When this member first found the DCS older than the data. The restore of the DCS came before that, whereas `since` may predate the restore. */
+  /**
+   * When this member first found that the DCS holds an older state than its own data, as after a restore of the DCS. The restore happened before
+   * this time, but possibly after `since`.
+   */
   readonly outdatedSeenAt: Instant | null
-  /** How this member last won the race; `null`: it has not. */
+  /**
+   * How this member last won the election: by a manual failover or switchover during a pause (`order`), or by the usual rules (`votes`); `null`: it
+   * has not won.
+   */
   readonly win: Win | null
-  /** The other members of the race that this member last won. Once it has the lock, its views lack those whose member keys have expired. */
+  /**
+   * The other members that took part in the election that this member last won. They are remembered because those whose member keys have expired are
+   * missing from later reads of the DCS.
+   */
   readonly raced: readonly PeerAddress[]
   /**
-   * During or after the last race, the old primary's agent has said that its server is no primary any more. The winner then need not wait for
-   * voters to follow it.
+   * During or after the last race, the old primary's agent has said that its server is no primary any more. The winner then need not wait for the
+   * voters to leave the old primary.
    */
   readonly isOldPrimaryEnded: boolean
-  /** Since when this member has held the lock and waited for voters to follow it. */
+  /** Since when this member has held the lock and waited for the voters to leave the old primary. */
   readonly promisesAskedAt: Instant | null
   /** A server that may be a primary without an agent. */
   readonly suspect: Suspect | null
@@ -32,7 +41,7 @@ export interface FreeLock {
   readonly primarySeen: { readonly name: string; readonly at: Instant } | null
   /** When this member gave the lock back because its pre-promote script or its promotion had failed. */
   readonly promotionFailedAt: Instant | null
-  /** When it gave the lock back because the fence could not be activated. */
+  /** When this member gave the lock back because its watchdog or lease guard could not be armed. */
   readonly fenceFailedAt: Instant | null
 }
 
@@ -47,6 +56,6 @@ export interface Suspect {
   /** When the suspect server last answered, or was first asked. */
   readonly heardAt: Instant
   readonly since: Instant
-  /** The latest end of the suspect server's lease, where the DCS has ended its session early. */
+  /** The latest time at which the suspect server's lease can end. It is set if the DCS has ended that member's session early. */
   readonly leaseUntil?: Instant
 }

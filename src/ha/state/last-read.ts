@@ -10,20 +10,20 @@ export interface LastRead {
   readonly view: ClusterView | null
   /** When the DCS last answered, in seconds since 1970. */
   readonly lastSeen: number
-  /** The last view that had a leader: members whose keys have expired since still take part in the race. */
+  /** The last view that had a leader. It is kept because members whose keys have expired since then still take part in the election. */
   readonly lockedView: ClusterView | null
   /** The member that had the lock at the last read; `undefined` before the first. */
   readonly owner: string | null | undefined
   /** The last valid dynamic configuration. */
   readonly dynamicConfig: JsonObject
   readonly timing: Timing
-  /** The cluster was resumed, and no cycle has handled that yet. */
+  /** A pause has ended, and no cycle has handled that yet. */
   readonly isResumed: boolean
   readonly trust: DcsTrust
   readonly doubt: ReadDoubt
 }
 
-/** A read has lost keys, or has shown older ones; see retention/doubtful-read.ts. */
+/** Records that a read of the DCS lacked keys that an earlier read had, or showed older values; see retention/doubtful-read.ts. */
 export interface ReadDoubt {
   readonly until: Instant
   /** The slots that the leader retained before the read that lost keys. */

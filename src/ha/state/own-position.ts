@@ -9,8 +9,10 @@ export interface OwnPosition {
   readonly previousLsn: Lsn | null
   /** The timeline that a replica reports to the other members. */
   readonly timeline: Timeline | null
-  /** The proven end of the WAL. It is set only once `timeline` is the timeline of that position. */
+  /**
+   * The end of this standby's WAL, once it is known for certain. It is set only after `timeline` has been updated to the timeline of that position.
+   */
   readonly proof: WalProof | null
-  /** While `pg_wal` is being read to find its end, this identifies the start of the server for which that is done. */
+  /** Identifies the run of the server for which the agent is now reading `pg_wal` to find the end of the WAL; `null`: no such read is under way. */
   readonly measuring: string | null
 }

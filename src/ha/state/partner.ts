@@ -4,7 +4,7 @@ import type { Instant } from '../../cluster/time.ts'
 export interface Partner {
   /** This member has found that its site may take writes. It does not ask the partner again for as long as this agent runs. */
   readonly isOpen: boolean
-  /** Until then the member reports that its site has begun to take writes beside a partner that may be a primary. */
+  /** Until this time the member reports the problem `partner_in_doubt`: its site has begun to take writes although the partner may be a primary. */
   readonly doubtUntil: Instant
   readonly inquiry: Inquiry
 }
@@ -35,7 +35,7 @@ export interface Finding {
   /** `HOST:PORT` */
   readonly address: string
   readonly kind: 'promoted' | 'suspect' | 'primary' | 'any role' | 'standby' | 'slow' | 'absent'
-  /** The finding in words that follow the address. */
+  /** A description of the finding, which messages print after the address. */
   readonly text: string
 }
 

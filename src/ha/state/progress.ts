@@ -6,11 +6,14 @@ import type { OpenStall } from '../progress/stalls.ts'
 
 /** Whether the local server makes progress. Written only by progress/watch.ts. */
 export interface Progress {
-  /** When this cycle began; `null`: it has read the server's progress already, or has no server to watch. */
+  /** When the current cycle began, as long as it has yet to sample the server's progress; `null`: it has done so, or there is no server to watch. */
   readonly sampleDueSince: Instant | null
   readonly sampledAt: Instant | null
   readonly signals: Signals
-  /** This is remembered from the primary's last answer, because a hung disk may keep it from answering. */
+  /**
+   * Whether commits wait for a synchronous standby. This is remembered from the primary's last answer, because a hung disk may keep it from
+   * answering.
+   */
   readonly commitsAreSynchronous: boolean
   readonly crashes: Crashes
   readonly stalls: readonly OpenStall[]
@@ -25,7 +28,7 @@ export interface Progress {
 export interface FailoverPlan {
   readonly at: Instant | null
   readonly blockedBy: FailoverBlocker | null
-  /** When the candidates were last found stalled as well. */
+  /** When the failover candidates last seemed to be stalled too, as they would be on storage that they share with the primary. */
   readonly sharedAt: Instant | null
   /**
    * The failover time that this member has written into the DCS for this stall. The limit on how often stalls may cause a failover ignores

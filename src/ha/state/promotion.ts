@@ -2,7 +2,7 @@ import type { Instant } from '../../cluster/time.ts'
 import type { Lsn } from '../../cluster/wal/lsn.ts'
 import type { Timeline } from '../../cluster/wal/timeline.ts'
 
-/** The way from the lock to a primary. Written only by promotion/attempt.ts. */
+/** The state of this member's promotion, from winning the lock until its server is a primary. Written only by promotion/attempt.ts. */
 export interface Promotion {
   /** The result of the `pre_promote` script since this member last won the lock. */
   readonly prePromote: 'none' | 'running' | 'passed' | 'failed'
@@ -12,11 +12,11 @@ export interface Promotion {
   readonly failed: boolean
   /** The timeline that this agent has reserved for the promotion. A view of the DCS may not show it yet, or may no longer show it. */
   readonly reserved: Timeline | null
-  /** PostgreSQL was told to begin the reserved timeline, so another promotion needs another number. */
+  /** PostgreSQL was asked to promote onto the reserved timeline, so a further attempt must reserve another timeline ID. */
   readonly begun: boolean
   /** The promotion began in the current pause, which happens only on request. The standbys may then be rewound. */
   readonly isOfThisPause: boolean
-  /** This is set only for a promotion that outlasts the agent's wait for it. */
+  /** The progress of WAL replay during the promotion. It is set only if the promotion takes longer than the agent has waited for it. */
   readonly replay: PromotionReplay | null
   /** When this member last gave up a stuck promotion. */
   readonly handedOverAt: Instant | null

@@ -6,13 +6,16 @@ import type { WalEnd } from '../../cluster/wal/wal-end.ts'
 import type { DataVerdict } from '../recovery/data-verdict.ts'
 
 /**
- * Whether a new copy may replace the local data. `replaceable`: the leader has all the local WAL, on the same timeline. `inconsistent`: the leader
- * is not proven to have it, but nothing speaks against that, and the data can never be opened or promoted. Such data may be replaced only if they
+ * Whether a new copy may replace the local data. `replaceable`: the leader has all the local WAL, on the same timeline. `inconsistent`: the local
+ * data can never be opened or promoted, and it is neither proven nor disproven that the leader has their WAL. Such data may be replaced only if they
  * are set aside and kept.
  */
 export type Proof = DataVerdict | 'inconsistent'
 
-/** What a standby knows of why it gets no WAL, and of its rebuild. Written only by rebuild/rebuild.ts. */
+/**
+ * What a standby knows about why it gets no WAL, and about its rebuild (the automatic replacement of its data by a new copy). Written only by
+ * rebuild/rebuild.ts.
+ */
 export interface Rebuild {
   /** `null`: the standby gets WAL, or needs none. */
   readonly stuck: Stuck | null
@@ -37,7 +40,7 @@ export interface Rebuild {
 
 export interface Stuck {
   readonly leader: string
-  /** `null`: the server is starting, and cannot be asked. */
+  /** Where the standby's WAL ends; `null`: the server is starting, and cannot be asked. */
   readonly end: WalEnd | null
   readonly since: Instant
 }

@@ -1,9 +1,9 @@
 import type { JsonObject } from '../../cluster/text/json.ts'
 
-/** A restart that an operator has planned. */
+/** A restart that a user has scheduled. */
 export interface ScheduledRestart extends RestartConditions {
   readonly at: string
-  /** The request as the operator sent it. */
+  /** The request as the user sent it. */
   readonly request: JsonObject
   readonly timeoutMs: number | null
   readonly postmasterStartTime: string | null

@@ -13,7 +13,7 @@ export interface ServerStart {
   readonly order: { readonly grantedMs: number | null } | null
   /** The server could not be started with its data as they are, perhaps because a rewind was interrupted. */
   readonly failed: boolean
-  /** A standby that could not start is not started again before that moment. */
+  /** A standby that could not start is not started again before this time. */
   readonly againAt: Instant
   readonly crashRecovery: CrashRecovery
   /** Where the WAL of a server that is about to start ends; `null`: no start is due, or the end is unknown. */

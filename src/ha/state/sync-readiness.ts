@@ -27,7 +27,7 @@ export interface SyncReadiness {
   /** When this member last began a promotion, or saw it unfinished. */
   readonly promotingAt: Instant | null
   readonly catchUp: CatchUp | null
-  /** When this member began to open a primary to which no standby has connected yet. */
+  /** Since when this new or restarted primary has been waiting for its first standby to connect. */
   readonly awaitedSince: Instant | null
   /**
    * The primary that this member has replaced, unless it had shut down cleanly. It is set only while the new primary waits for its first

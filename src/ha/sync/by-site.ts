@@ -64,8 +64,8 @@ function isPreferred({ mode, primarySite }: SitePolicy, site: string | null): bo
 }
 
 /**
- * Takes one standby of each site in turn, and the primary's site last. The sites are ordered by their best standby, so a site that returns
- * displaces no standby.
+ * Takes one standby of each site in turn, and the primary's site last. The sites are ordered by their best standby, so the standby of a site that
+ * comes back after an outage displaces no synchronous standby.
  */
 function inTurns<T extends SitedStandby>(standbys: readonly T[], primarySite: string): readonly T[] {
   const remote = new Set(standbys.map(({ site }) => site).filter((site) => site !== null && site !== primarySite))

@@ -9,12 +9,12 @@ function displaces(slots: SlotStates | null, holder: SlotStates | null, required
   return compareBySlots(required, { slots, isSynchronous: false }, { slots: holder, isSynchronous: true }) < 0
 }
 
-test('a standby displaces a synchronous one only if its own slots are verified and the synchronous one lacks a slot', () => {
+test('a standby displaces a synchronous one only if its copies of the required logical slots are verified and the synchronous one lacks a copy', () => {
   const pairs = STATES.flatMap((one) => STATES.flatMap((holder) => (displaces(one, holder) ? [[one, holder]] : [])))
   assert.deepEqual(pairs, [[{ cdc: 'ready' }, {}]])
 })
 
-test('a standby needs every required slot to displace another one, and other slots do not count', () => {
+test('a standby that lacks one of the required logical slots, or has only slots that are not required, does not displace a synchronous one', () => {
   assert.equal(displaces({ cdc: 'ready' }, {}, ['cdc', 'audit']), false)
   assert.equal(displaces({ cdc: 'ready' }, {}, []), false)
 })

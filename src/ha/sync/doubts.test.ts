@@ -33,7 +33,7 @@ test('the voters do not count as removed from the sync key while an earlier writ
   assert.equal(await revokeVoters(silent), 'done', 'a settled key is not written again')
 })
 
-test('a synchronous_standby_names value that a new agent finds does not count as enforced while the checkpointer has been busy ever since', () => {
+test('a synchronous_standby_names value that was set before the agent started does not count as enforced while the checkpointer is busy, unless the server hides its checkpointer', () => {
   const { ha } = new Scene().remembers('lease', { taken: true })
   const found = (checkpointerPid: number | null) =>
     ({ synchronousStandbyNames: 'b', syncDoubt: 'unproven', activity: { checkpointerPid } }) as Observation

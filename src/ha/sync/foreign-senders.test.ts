@@ -8,7 +8,7 @@ import { Scene } from '../testing/scene.ts'
 /** The member `a`, to which connections stream under the name `b`. */
 class Streaming extends Scene {
   live = ''
-  /** Each entry says how a connection differs from the usual one. */
+  /** Each entry is one connection. It has the fields in which that connection differs from the healthy WAL sender of `b`. */
   connections: Partial<WalSender>[] = [{}]
 
   constructor() {
@@ -49,7 +49,7 @@ async function settledPrimary(): Promise<Streaming> {
   return s
 }
 
-test('a WAL sender from a new address keeps its member synchronous until the proof that it is that member is overdue', async () => {
+test('a synchronous standby that reconnects from a new address stays in the sync key at first, and is removed when its identity is not verified in time', async () => {
   const s = await settledPrimary()
   s.connections = [{ pid: 2, clientAddr: 'elsewhere' }]
   for (const writes of [[], [], [], ['sync a::0']]) {
@@ -58,7 +58,7 @@ test('a WAL sender from a new address keeps its member synchronous until the pro
   }
 })
 
-test('a WAL sender from a new address does not make its member synchronous before it is proven to be that member', async () => {
+test('a standby that has left the sync key and reconnects from a new address does not become synchronous before its identity is verified', async () => {
   const s = await settledPrimary()
   s.connections = []
   assert.deepEqual(await s.step(), ['sync a::0'])
@@ -83,14 +83,14 @@ test('a standby that streams without a slot stays in the sync key of a new prima
   assert.equal(s.live, 'b')
 })
 
-test('without slots a standby stays in the sync key when it reconnects beside its old connection', async () => {
+test('with use_slots off, a standby stays in the sync key when it reconnects while its old connection is still open', async () => {
   const s = await settledPrimary()
   s.config({ synchronous_mode: true, postgresql: { use_slots: false } })
   s.connections = [{ slotName: null }, { pid: 2, slotName: null, syncState: 'potential' }]
   assert.deepEqual(await s.step(), [])
 })
 
-test('a foreign WAL sender is reported before the member of that name leaves the sync key, and the report ends before the member returns', async () => {
+test('a foreign standby is reported as a problem before the member whose name it uses leaves the sync key, and the problem ends before that member returns', async () => {
   const s = await settledPrimary()
   const { dcs, problems } = s.ha
   const write = dcs.writeSync.bind(dcs)

@@ -1,4 +1,4 @@
-/** The owner of `synchronous_standby_names`. On a leader the planner (plan.ts) chooses every value. */
+/** All writes of `synchronous_standby_names` go through this file. On a leader the planner (plan.ts) chooses every value. */
 
 import { applicationName } from '../../cluster/connections/application-name.ts'
 import { parseStandbyNames, printStandbyNames, STRICT_PLACEHOLDER } from '../../cluster/connections/standby-names.ts'

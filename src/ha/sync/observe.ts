@@ -118,8 +118,8 @@ function eligible(c: Observer, seen: Observation): readonly Candidate[] {
 }
 
 /**
- * Commits do not wait for a member that should cascade from another standby of this primary. A circular chain of `replicatefrom` tags does
- * not count.
+ * Whether the member's tag `replicatefrom` leads to another standby that streams from this primary. Such a member is not made synchronous. A
+ * circular chain of `replicatefrom` tags is ignored.
  */
 function shouldCascade(member: Member, members: ReadonlyMap<string, Member>, streaming: NameSet): boolean {
   const seen = new Set<string>()
@@ -133,7 +133,10 @@ function shouldCascade(member: Member, members: ReadonlyMap<string, Member>, str
   return false
 }
 
-/** The first difference decides. A standby that is synchronous already wins a tie, so that the choice does not flap with the load. */
+/**
+ * Compares two candidates for the synchronous standby, by the first criterion in which they differ. A standby that is synchronous already wins a
+ * tie, so that the choice does not flap with the load.
+ */
 function byMerit(a: Candidate, b: Candidate, slots: readonly string[]): number {
   const last = (is: (one: Candidate) => boolean): number => Number(is(a)) - Number(is(b))
   return (

@@ -9,14 +9,14 @@ const ON = { synchronous_mode: true }
 const ACTIVITY = { freeConnections: 9, waitsForIo: false, startupWait: null, nextXid: '', clientMark: '' }
 const BUSY = { syncDoubt: 'reload pending', activity: { ...ACTIVITY, checkpointerPid: 7 } } as const
 
-/** The standby a of the leader b. The scene also has the member c. */
+/** Sets up the local member `a` as the synchronous standby of the leader `b`, in a cluster with the third member `c`. */
 function standby(config: JsonObject = ON): Scene {
   const s = new Scene().config(config).leader('b').member('c')
   s.keys.set('sync', printJson({ leader: 'b', sync_standby: 'a' }))
   return s
 }
 
-/** @returns an object whose fields replace those of each observation */
+/** Makes the agent's queries of PostgreSQL return the fields of `first`. A test can change them later through `facts` of the returned object. */
 function showing(s: Scene, first: Partial<Observation>): { facts: Partial<Observation> } {
   const shown = { facts: first }
   const observe = s.ha.sql.observe.bind(s.ha.sql)
@@ -36,7 +36,7 @@ async function expectsStandbys(s: Scene): Promise<boolean | undefined> {
   return last
 }
 
-test('a standby expects to have a synchronous standby after its promotion if there is a third member, unless that member is never synchronous', async () => {
+test('a standby expects to have a synchronous standby after its promotion only if there is a third member without the tag nosync', async () => {
   assert.equal(await expectsStandbys(standby()), true)
   assert.equal(await expectsStandbys(standby().member('c', { tags: { nosync: true } })), false)
   const pair = standby()
@@ -44,7 +44,7 @@ test('a standby expects to have a synchronous standby after its promotion if the
   assert.equal(await expectsStandbys(pair), false)
 })
 
-/** b has stopped for a switchover to a, whose checkpointer has not read any `synchronous_standby_names`. */
+/** The leader `b` has stopped for a switchover to `a`. The checkpointer of `a` is busy, and has not read the new `synchronous_standby_names`. */
 function switchover(config: JsonObject = ON): Scene {
   const s = standby(config).leader(null).member('b', { role: 'demoted', state: 'stopped' })
   s.request({ leader: 'b', member: 'a' }).peer('c')
@@ -52,7 +52,7 @@ function switchover(config: JsonObject = ON): Scene {
   return s
 }
 
-test('without proof that its commits will wait for a standby, a promotion waits for at most primary_start_timeout if a third member runs', async () => {
+test('in a cluster of three, a promotion waits for a busy checkpointer to read synchronous_standby_names, but at most for primary_start_timeout', async () => {
   const s = switchover({ ...ON, primary_start_timeout: 15 })
   assert.match((await s.cycle()).text, /until the running restartpoint ends/)
   s.nowMs += 8000
@@ -62,14 +62,14 @@ test('without proof that its commits will wait for a standby, a promotion waits 
   assert.equal(JSON.parse(s.keys.get('sync') ?? '').sync_standby, '')
 })
 
-test('a standby whose placeholder an earlier agent has set is promoted without proof that commits wait, and the sync key names no standby', async () => {
+test('a standby whose placeholder was set before the agent started is promoted without waiting for the checkpointer, and the sync key then names no standby', async () => {
   const s = switchover()
   showing(s, { syncDoubt: 'unproven' })
   assert.equal((await s.cycle()).rule, 'promote-by-acquiring')
   assert.equal(JSON.parse(s.keys.get('sync') ?? '').sync_standby, '')
 })
 
-test('in a cluster of two members, the standby is promoted without proof that commits wait', async () => {
+test('in a cluster of two, the standby is promoted without waiting for a busy checkpointer to read synchronous_standby_names', async () => {
   const s = switchover()
   s.keys.delete('members/c')
   assert.equal((await s.cycle()).rule, 'promote-by-acquiring')
@@ -77,11 +77,21 @@ test('in a cluster of two members, the standby is promoted without proof that co
 
 for (const [title, scene, names, text] of [
   ['a standby with a busy checkpointer', standby, STRICT_PLACEHOLDER, /^a promotion would wait until/],
-  ['a standby that has not read its placeholder', standby, '', /run matriarchctl restart for a$/],
-  ['a busy standby in a pause', () => standby({ ...ON, pause: true }), '', /because the cluster is paused$/],
+  [
+    'a standby with a busy checkpointer and an empty synchronous_standby_names',
+    standby,
+    '',
+    /run matriarchctl restart for a$/,
+  ],
+  [
+    'a standby with a busy checkpointer in a paused cluster',
+    () => standby({ ...ON, pause: true }),
+    '',
+    /because the cluster is paused$/,
+  ],
   ['a primary with a busy checkpointer', () => standby().primary(), 'b', /^commits may have only one copy/],
 ] as const)
-  test(`${title} reports that commits do not wait, once that has lasted for more than a cycle`, async () => {
+  test(`${title} reports the problem sync_not_enforced after more than one cycle, until the checkpointer has read the setting`, async () => {
     const s = scene()
     const shown = showing(s, { ...BUSY, synchronousStandbyNames: names })
     const reported = async (afterMs: number) => {
@@ -95,7 +105,7 @@ for (const [title, scene, names, text] of [
     assert.equal(await reported(1000), '')
   })
 
-test('a primary that keeps its placeholder goes on without standbys after retry_timeout, unless the mode is strict', async () => {
+test('a new primary whose placeholder outlasts a reload clears synchronous_standby_names after retry_timeout, unless the mode is strict', async () => {
   for (const isStrict of [false, true]) {
     const s = standby({ ...ON, synchronous_mode_strict: isStrict }).primary()
     s.keys.set('sync', printJson({ leader: 'a', sync_standby: 'b' }))

@@ -19,8 +19,8 @@ import { noteSync } from './readiness.ts'
 type Scope = ServerScope & Leader & Pick<Cycle, 'clock' | 'identity' | 'problems'>
 
 /**
- * After this many cycles it is reported that commits do not wait. A new `synchronous_standby_names` is proven to be in force in the next
- * cycle, unless the checkpointer is busy.
+ * The problem `sync_not_enforced` is reported only after this many cycles. The agent normally sees in the next cycle that a new
+ * `synchronous_standby_names` is in force, unless the checkpointer is busy.
  */
 const REPORT_AFTER_CYCLES = 1.5
 

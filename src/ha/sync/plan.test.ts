@@ -1,4 +1,7 @@
-/** The reference model of these tests enumerates sets of standbys, as bit masks, and shares no arithmetic with the planner. */
+/**
+ * These tests check the planner against a model that tries every set of standbys, as a bit mask, and shares no arithmetic with the planner.
+ * "The key" is the `sync` key, and "the setting" is `synchronous_standby_names`.
+ */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { NameSet } from '../../cluster/name-set.ts'
@@ -18,10 +21,13 @@ function subsets(set: NameSet, size: number): number[] {
 }
 const acknowledging = ({ names, count }: Setting): number[] => subsets(names, count)
 const electing = ({ voters, quorum }: Key): number[] => subsets(voters, quorum + 1)
-/** Whether every set of voters that can elect under the key has every commit. A commit is represented by the set of standbys that have it. */
+/**
+ * Whether each set of voters that can elect a primary under this key includes, for each commit, a standby that has the commit. A commit is
+ * represented by the set of standbys that have it.
+ */
 const keeps = (key: Key, commits: number[]): boolean => electing(key).every((set) => commits.every((has) => has & set))
 
-/** Includes quorums that are negative or out of reach. */
+/** All possible `sync` keys, including those whose quorum is negative or needs more votes than there are voters. */
 const KEYS = SETS.flatMap((voters) => [-1, ...upTo(voters.size)].map((quorum) => ({ voters, quorum })))
 const KEPT = new Map(KEYS.map((key) => [key, MASKS.filter((commit) => keeps(key, [commit]))]))
 const SETTINGS = [
@@ -58,7 +64,7 @@ const isSound = ({ key, setting }: SyncFacts): boolean => key.quorum >= 0 && kee
 const isReadable = ({ isQuorum }: Policy, key: Key): boolean =>
   key.quorum === 0 || (isQuorum && key.quorum > 0 && electing(key).length > 0)
 
-test('no step loses an earlier or a later commit, whichever standbys have caught up and however late a reload is', () => {
+test('no planned step lets a failover lose a past or future commit, whichever standbys have caught up and however late a reload takes effect', () => {
   for (const state of states()) {
     if (!isSound(state)) continue
     const earlier = KEPT.get(state.key) ?? []
@@ -80,7 +86,7 @@ test('no step loses an earlier or a later commit, whichever standbys have caught
   }
 })
 
-test('where the invariant is broken, the first step leaves no standby electable', () => {
+test('if the sync key allows a failover that could lose a commit, the first step writes a key under which no standby can be elected', () => {
   for (const facts of states()) {
     if (isSound(facts)) continue
     const step = nextStep(facts)
@@ -88,7 +94,7 @@ test('where the invariant is broken, the first step leaves no standby electable'
   }
 })
 
-test('the setting does not change while the DCS may hold another key', () => {
+test('while the sync key in the DCS may differ from the intended one, the next step writes the key and never synchronous_standby_names', () => {
   for (const facts of states()) check('key' in nextStep({ ...facts, isKeyStored: false }), 'no key written', facts)
 })
 
@@ -103,7 +109,7 @@ function settle(start: SyncFacts): SyncFacts {
   }
 }
 
-test('from every state the setting reaches the goal without waiting, and the key once the standbys have caught up', () => {
+test('from every state, synchronous_standby_names gets the wanted standbys without waiting, and the sync key gets them once they have caught up', () => {
   for (const start of states()) {
     const { goal } = start
     if (goal.count === 0) continue
@@ -117,7 +123,7 @@ test('from every state the setting reaches the goal without waiting, and the key
   }
 })
 
-test('without standbys strict mode keeps the voters and never commits alone, and the other modes let commits go on without a standby', () => {
+test('when no standby streams, strict mode keeps the voters and blocks commits; without strict mode commits go on, unless a new primary still awaits its standbys', () => {
   for (const start of states()) {
     if (start.goal.count > 0) continue
     const end = settle(start)
@@ -135,14 +141,14 @@ test('without standbys strict mode keeps the voters and never commits alone, and
   }
 })
 
-test('a change of standbys in quorum mode never passes through a key that allows no failover', () => {
+test('a change of standbys in quorum mode leaves a sync key that allows a failover, even before the new standbys have caught up', () => {
   for (const facts of states()) {
     if (!facts.isQuorum || facts.goal.count === 0 || !isSound(facts) || electing(facts.key).length === 0) continue
     check(electing(settle(facts).key).length > 0, 'no failover', facts)
   }
 })
 
-test("the plan for a promotion protects both the former leader's commits and the new primary's first ones", () => {
+test("after the writes that are planned for a promotion, a failover can lose neither the former leader's commits nor the new primary's first ones", () => {
   for (const policy of POLICIES)
     for (const before of KEYS.filter(({ voters }) => !voters.has('b')))
       for (const name of STANDBYS) {
@@ -156,7 +162,7 @@ test("the plan for a promotion protects both the former leader's commits and the
       }
 })
 
-test('a handover names only standbys that have all WAL, and protects later commits in case the promotion still completes', () => {
+test('a leader that gives up its promotion names in the sync key only standbys with all of its WAL, and no commit can be lost if the promotion still completes', () => {
   for (const policy of POLICIES)
     for (const setting of SETTINGS)
       for (const caughtUp of SETS) {

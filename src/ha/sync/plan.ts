@@ -26,7 +26,7 @@
 import { electionSize, type SyncState } from '../../cluster/keys/sync-state.ts'
 import { NameSet } from '../../cluster/name-set.ts'
 
-/** The `sync` key without its leader, which has every commit. */
+/** The content of the `sync` key, apart from its leader. The leader is left out because it always has every commit. */
 export interface Key {
   readonly voters: NameSet
   readonly quorum: number
@@ -53,7 +53,7 @@ export interface SyncFacts extends Policy {
   readonly key: Key
   /** False if the DCS shows another key, as after a write with an unknown outcome or a restore of the DCS. */
   readonly isKeyStored: boolean
-  /** What the server shows. */
+  /** The `synchronous_standby_names` that the server shows. */
   readonly setting: Setting
   /** False while a reload is outstanding, or if the text is not what this mode would write. */
   readonly isSettingFinal: boolean
@@ -123,7 +123,10 @@ export function isSameKey(a: Key, b: Key): boolean {
   return a.quorum === b.quorum && a.voters.equals(b.voters)
 }
 
-/** How many of these voters can lack a commit that is acknowledged under the setting. At worst the other names acknowledge first. */
+/**
+ * How many of these voters can lack a commit that is acknowledged under the setting. In the worst case, the listed standbys that are no voters
+ * acknowledge it first.
+ */
 function mayMiss({ names, count }: Setting, voters: NameSet): number {
   if (count > names.size) return 0
   return voters.size - Math.max(0, count - names.without(voters).size)

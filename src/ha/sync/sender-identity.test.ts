@@ -18,7 +18,7 @@ const member = (more: JsonObject = {}) => ({
   data: memberDataFrom({ conn_url: 'postgres://b/x', role: 'replica', xlog_location: 100, ...more }),
 })
 
-/** The verdicts of cycles that are 10 s apart. */
+/** Runs one cycle for each argument, 10 s apart, and returns each cycle's verdict on whether the WAL senders named `b` belong to the member `b`. */
 function verdicts(usesSlots: boolean, ...cycles: Partial<NameFacts>[]) {
   let use: NameUse | undefined
   return cycles.map((cycle, i) => {
@@ -35,13 +35,13 @@ test("using the member's slot proves that a WAL sender is that member, even whil
   assert.deepEqual(verdicts(true, real, { senders: [sender(2, 'b')], member: null }), ['proven', 'proven'])
 })
 
-test('a sender without the slot is foreign at once, beside the member or in its place', () => {
+test("a WAL sender with a member's name but without its slot is rejected at once, whether or not the real member is connected too", () => {
   const foreign = sender(2, null)
   const found = verdicts(true, real, { senders: [sender(1, 'b'), foreign] }, { senders: [foreign] }, real)
   assert.deepEqual(found, ['proven', 'duplicate', 'unproven', 'proven'])
 })
 
-test("a sender with the slot but another address is accepted only when the member's key shows new WAL or a new conn_url", () => {
+test("a WAL sender that uses a member's slot from a new address is accepted only when the member key shows new WAL or a new conn_url", () => {
   const senders = [sender(2, 'b', 'elsewhere')]
   assert.deepEqual(verdicts(true, real, { senders }, { senders, member: newWal }), ['proven', 'pending', 'proven'])
   assert.deepEqual(verdicts(true, real, { senders }, { senders }, { senders }).slice(2), ['pending', 'unproven'])
@@ -49,7 +49,7 @@ test("a sender with the slot but another address is accepted only when the membe
   assert.equal(verdicts(true, real, { senders, member: member({ conn_url: 'postgres://c/x' }) })[1], 'proven')
 })
 
-test('without slots a WAL sender is proven to be the member only when the member reports WAL that was written after the sender connected', () => {
+test("without slots, a WAL sender is accepted as a member's only when that member reports WAL that was written after the sender connected", () => {
   const one = { senders: [sender(1, null)] }
   assert.deepEqual(verdicts(false, one, { ...one, member: newWal }), ['pending', 'proven'])
   assert.deepEqual(verdicts(false, one, one, one), ['pending', 'pending', 'unproven'])
@@ -59,13 +59,13 @@ test('without slots a WAL sender is proven to be the member only when the member
     assert.equal(verdicts(false, one, { ...one, ...otherSource })[1], 'pending')
 })
 
-test('WAL that the member received beside a foreign sender does not later prove that the foreign sender is the member', () => {
+test("when one of two WAL senders with a member's name disconnects, WAL that the member received earlier does not verify the remaining one", () => {
   const both = { senders: [sender(1, null), sender(2, null)] }
   const left = { senders: [sender(2, null)], member: newWal, walEnd: lsn(101) }
   assert.deepEqual(verdicts(false, both, left, left), ['duplicate', 'unproven', 'unproven'])
 })
 
-test('a silent connection from before a reboot does not count as a duplicate', () => {
+test('a standby that reconnects after a reboot is not taken for a foreign standby because its old, silent connection is still open', () => {
   const old = { senders: [sender(1, null)] }
   const back = { senders: [sender(1, null), sender(2, null, 'nat', 150)], walEnd: lsn(150) }
   const found = verdicts(false, old, { ...old, member: newWal }, back, {
@@ -75,12 +75,12 @@ test('a silent connection from before a reboot does not count as a duplicate', (
   assert.deepEqual(found, ['pending', 'proven', 'pending', 'proven'])
 })
 
-test('reconnecting does not extend the time that a WAL sender has to be proven', () => {
+test('a WAL sender from a new address is rejected at the deadline for verifying its identity, even if it keeps reconnecting', () => {
   const cycles = [2, 3, 4].map((pid) => ({ senders: [sender(pid, 'b', 'elsewhere')] }))
   assert.deepEqual(verdicts(true, real, ...cycles), ['proven', 'pending', 'pending', 'unproven'])
 })
 
-test('a sender may lack the slot only just after a promotion', () => {
+test("a WAL sender without the member's slot is tolerated just after a promotion, and rejected if it still has no slot afterwards", () => {
   const senders = [sender(2, null)]
   assert.deepEqual(verdicts(true, { senders, isNewPrimary: true }, real), ['pending', 'proven'])
   assert.deepEqual(verdicts(true, { senders, isNewPrimary: true }, { senders }), ['pending', 'unproven'])
@@ -89,7 +89,7 @@ test('a sender may lack the slot only just after a promotion', () => {
 const withoutSlot = { senders: [sender(1, null)] }
 const provenWithoutSlot = [withoutSlot, { ...withoutSlot, member: newWal }]
 
-test('without slots a standby may reconnect, from any address, while its old connection lingers', () => {
+test('without slots, a standby that reconnects from any address while its old connection is still open is accepted once it reports new WAL', () => {
   for (const address of ['nat', 'elsewhere']) {
     // The old connection replied once more before the link failed.
     const both = { senders: [sender(1, null, 'nat', 110), sender(2, null, address, 150)], walEnd: lsn(150) }
@@ -99,7 +99,7 @@ test('without slots a standby may reconnect, from any address, while its old con
   }
 })
 
-test('without slots a second sender is foreign once the first replies beside it, or when its time to be proven is up', () => {
+test("without slots, a second WAL sender with a member's name is a duplicate once the first one shows progress again, or at the deadline for verifying it", () => {
   const both = (at: number) => ({ senders: [sender(1, null, 'nat', at), sender(2, null, 'nat', at)] })
   assert.deepEqual(verdicts(false, ...provenWithoutSlot, both(100), both(110)).slice(2), ['pending', 'duplicate'])
   assert.equal(verdicts(false, ...provenWithoutSlot, both(100), both(100), both(100))[4], 'duplicate')

@@ -20,7 +20,7 @@ export type SenderVerdict = 'proven' | 'pending' | 'unproven' | 'duplicate'
 
 /** What is known of the WAL senders that use one member's name. */
 export interface NameUse {
-  /** `null`: no sender uses it now. */
+  /** `null`: no WAL sender uses the name now. */
   readonly verdict: SenderVerdict | null
   readonly senders: readonly SeenSender[]
   /** The last sender that was tied to the member, and the `conn_url` that the member published then. */
@@ -36,7 +36,7 @@ interface SeenSender {
   readonly pid: number
   readonly address: string | null
   readonly firstSeenAt: Instant
-  /** This value changes with each reply. */
+  /** A fingerprint of the standby's last reply (its time and positions), by which a new reply is recognized. */
   readonly reply: string
   readonly repliedAt: Instant
   /** The sender lags behind another one of the same name and has stopped replying, so it is left over from before a reboot. */
@@ -45,7 +45,7 @@ interface SeenSender {
 
 export interface NameFacts {
   readonly name: string
-  /** `null`: its key has expired. */
+  /** The member whose name the WAL senders use; `null`: its member key has expired. */
   readonly member: Member | null
   /** The member's tag `replicatefrom` names a running replica, so the WAL that the member receives proves nothing about a sender on this primary. */
   readonly cascades: boolean
@@ -62,7 +62,7 @@ export interface NameFacts {
 /** A standby replies every `wal_receiver_status_interval` (10 s) even if nothing is written. */
 const STALE_AFTER_MS = 15_000
 
-/** Base backups and sessions that only ask a question confirm nothing. */
+/** Whether this WAL sender can confirm commits. One that sends a base backup, or has not begun to stream, cannot. */
 export function canConfirm({ state }: WalSender): boolean {
   return state !== 'startup' && state !== 'backup'
 }
@@ -128,7 +128,7 @@ function seenSender(sender: WalSender, before: NameUse | undefined, { senders, n
   return { pid, address, firstSeenAt: earlier?.firstSeenAt ?? now, reply, repliedAt, isStale }
 }
 
-/** The text of the leader's problem; `null`: nothing speaks against the senders of this name. */
+/** The text of the problem `foreign_sender` that the leader reports; `null`: no WAL sender with this name is suspected of being foreign. */
 export function foreignSenderText(name: string, use: NameUse): string | null {
   if (!isRefuted(use)) return null
   const live = use.senders.filter(({ isStale }) => !isStale)

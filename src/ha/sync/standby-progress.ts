@@ -45,13 +45,16 @@ export interface ProgressFacts {
   /** Members that have stopped answering the heartbeats of fast failover. */
   readonly lostVoters?: readonly string[]
   readonly replaceAfterMs: number
-  /** This is longer than `replaceAfterMs`, because without a replacement durability is at stake. */
+  /**
+   * After a stall of this length a standby is dropped even if no other can replace it. This is longer than `replaceAfterMs`, because commits may
+   * then have only one copy.
+   */
   readonly removeAfterMs: number
 }
 
-/** Which standbys have stopped confirming WAL, by this sample and the one before. Any progress resets the clock. */
+/** Which standbys have stopped confirming WAL, by this sample and the one before. Any progress of a standby restarts its stall timer. */
 export function judgeStandbys(before: ReplicationProgress | null, facts: ProgressFacts): ReplicationProgress {
-  // Reconnecting does not clear a standby's record.
+  // A standby that disconnects keeps its entry, so that it cannot clear a stall by reconnecting.
   const standbys = new Map<string, StandbyProgress>()
   for (const [name, known] of before?.standbys ?? [])
     if (known.condition.kind !== 'healthy' && facts.members.includes(name))
@@ -114,7 +117,8 @@ function recovery(
 ): StandbyCondition {
   // Under load no standby is ever level with the primary, so it only has to reach the primary's position of the previous sample.
   if (sample.lsn < before.primaryLsn) {
-    // A slow standby may never catch up with a primary that does not wait for it, and is better than none.
+    // A removed standby that confirms WAL again may be chosen as a last resort. It may never catch up with a primary that does not wait for it, and
+    // a slow synchronous standby is better than none.
     const hasMoved = sample.lsn > (before.standbys.get(sample.name)?.lsn ?? sample.lsn)
     return condition.kind === 'removed' && hasMoved ? { kind: 'replaced' } : condition
   }

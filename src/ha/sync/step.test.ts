@@ -77,7 +77,7 @@ class Synchronous extends Scene {
 
 const NEVER = new AbortController().signal
 
-test('a standby enters synchronous_standby_names first and the sync key once it has caught up, and it leaves the key first', async () => {
+test('a new standby enters synchronous_standby_names before the sync key, and a departed one leaves the sync key before synchronous_standby_names', async () => {
   const s = new Synchronous({ synchronous_mode: true })
   assert.deepEqual(await s.step(), ['sync a::0', 'names b', 'sync a:b:0'])
   assert.ok(s.said('INFO Enabled synchronous replication'))
@@ -88,7 +88,7 @@ test('a standby enters synchronous_standby_names first and the sync key once it 
   assert.ok(s.said('INFO Synchronous standby status assigned to []'))
 })
 
-test('a standby that may lack the WAL after the fork is not listed, because PostgreSQL would count its confirmations', async () => {
+test("a standby that may lack the WAL just after the timeline's fork is left out of synchronous_standby_names until it has that WAL", async () => {
   const s = new Synchronous({ synchronous_mode: 'quorum', synchronous_mode_strict: true })
   await s.step()
   assert.equal(s.live, 'ANY 1 (b,c)')
@@ -100,7 +100,7 @@ test('a standby that may lack the WAL after the fork is not listed, because Post
   assert.equal(s.live, 'ANY 1 (b,c)')
 })
 
-test('a former primary that confirms commits stays synchronous while its member key still says that it starts', async () => {
+test('a synchronous standby that still streams stays synchronous while its member key shows the state starting', async () => {
   const s = new Synchronous({ synchronous_mode: true })
   s.streaming = { b: 1000 }
   await s.cycle()
@@ -110,7 +110,7 @@ test('a former primary that confirms commits stays synchronous while its member 
   assert.deepEqual([s.live, s.did('sync ')], ['b', false])
 })
 
-test('the key of another leader, and one that names a standby for which no commit waits, are corrected first', async () => {
+test('a sync key that names another leader, or a standby for which commits do not wait, is first rewritten without standbys, with a warning', async () => {
   const foreign = new Synchronous({ synchronous_mode: true }).key('c', 'b')
   assert.equal((await foreign.step())[0], 'sync a::0')
   assert.ok(foreign.said('WARNING The sync key (leader c) is not what this primary last wrote'))
@@ -119,7 +119,7 @@ test('the key of another leader, and one that names a standby for which no commi
   assert.ok(promised.said('WARNING The sync key allows a failover to (b) with quorum 0, which could lose commits'))
 })
 
-test('a refused write of the key ends the step, because another writer has changed it', async () => {
+test('if the DCS refuses the write of the sync key, the cycle logs a warning and leaves synchronous_standby_names alone', async () => {
   const s = new Synchronous({ synchronous_mode: true })
   Object.assign(s.ha.dcs, { writeSync: async () => ({ kind: 'refused', reason: 'version' }) })
   assert.deepEqual(await s.step(), [])
@@ -127,22 +127,26 @@ test('a refused write of the key ends the step, because another writer has chang
 })
 
 const CHOICES: readonly (readonly [title: string, (s: Synchronous) => void, chosen: string])[] = [
-  ['the first by name where nothing else tells them apart', () => {}, 'b'],
-  ['the higher sync_priority', (s) => s.member('c', { tags: { sync_priority: 2 } }), 'c'],
-  ['not a member with the tag nosync', (s) => s.member('b', { tags: { nosync: true } }), 'c'],
+  ['of equal standbys, the first by name is chosen', () => {}, 'b'],
+  ['the member with the higher sync_priority is chosen', (s) => s.member('c', { tags: { sync_priority: 2 } }), 'c'],
+  ['a member with the tag nosync is not chosen', (s) => s.member('b', { tags: { nosync: true } }), 'c'],
   [
     'a member with the tag nofailover comes last',
     (s) => s.member('b', { tags: { nofailover: true, sync_priority: 9 } }),
     'c',
   ],
-  ['not a member that is not running', (s) => s.member('b', { state: 'starting' }), 'c'],
-  ['not one that should stream from another', (s) => s.member('b', { tags: { replicatefrom: 'c' } }), 'c'],
+  ['a member that is still starting is not chosen', (s) => s.member('b', { state: 'starting' }), 'c'],
   [
-    'one whose replicatefrom tags form a circle may be chosen',
+    'a member whose tag replicatefrom names another standby is not chosen',
+    (s) => s.member('b', { tags: { replicatefrom: 'c' } }),
+    'c',
+  ],
+  [
+    'a member whose tag replicatefrom names the member itself can still be chosen',
     (s) => s.member('b', { tags: { replicatefrom: 'b' } }),
     'b',
   ],
-  ['the furthest', (s) => Object.assign(s.streaming, { b: 900 }), 'c'],
+  ['the standby with the most WAL is chosen', (s) => Object.assign(s.streaming, { b: 900 }), 'c'],
 ]
 for (const [title, scene, chosen] of CHOICES)
   test(`the choice of the synchronous standby: ${title}`, async () => {
@@ -152,14 +156,14 @@ for (const [title, scene, chosen] of CHOICES)
     assert.equal(s.live, chosen)
   })
 
-test('a standby that lags the best one by more than maximum_lag_on_syncnode is passed over', async () => {
+test('a standby that lags the most advanced one by more than maximum_lag_on_syncnode does not become synchronous', async () => {
   const s = new Synchronous({ synchronous_mode: true, maximum_lag_on_syncnode: 50, synchronous_node_count: 2 })
   Object.assign(s.streaming, { b: 900, c: 960 })
   await s.step()
   assert.equal(s.live, 'c')
 })
 
-test('a standby enters the key only when it has the WAL up to the moment at which it was listed in synchronous_standby_names', async () => {
+test('a standby enters the sync key only when it has all WAL that was written before it was listed in synchronous_standby_names', async () => {
   const s = new Synchronous({ synchronous_mode: true })
   Object.assign(s.streaming, { b: 990, c: 980 })
   assert.deepEqual(await s.step(), ['sync a::0', 'names b'])
@@ -167,7 +171,7 @@ test('a standby enters the key only when it has the WAL up to the moment at whic
   assert.deepEqual(await s.step(), ['sync a:b:0'])
 })
 
-test('in strict mode without standbys, commits go on waiting for the voters of the key, which stay electable', async () => {
+test('when the last standby disconnects in strict mode, it stays in the sync key and in synchronous_standby_names, and one warning says that commits wait', async () => {
   const s = new Synchronous({ synchronous_mode: true, synchronous_mode_strict: true })
   s.streaming = {}
   assert.deepEqual(await s.step(), ['sync a::0', 'names __patroni_strict_sync_replica_placeholder__'])
@@ -189,7 +193,7 @@ test('in strict mode without standbys, commits go on waiting for the voters of t
   ])
 })
 
-test('when synchronous mode is switched off, the key is deleted before the setting is cleared', async () => {
+test('when synchronous mode is switched off, the sync key is deleted before synchronous_standby_names is cleared', async () => {
   const s = new Synchronous({ synchronous_mode: true })
   await s.step()
   s.config({})
@@ -197,7 +201,7 @@ test('when synchronous mode is switched off, the key is deleted before the setti
   assert.ok(s.said('INFO Disabled synchronous replication'))
 })
 
-test('in quorum mode the last voter of the key must have the commits that the departed voters had confirmed', async () => {
+test('in quorum mode a disconnected standby leaves the sync key only when the remaining standby has all earlier commits', async () => {
   const s = new Synchronous({ synchronous_mode: 'quorum' })
   await s.step()
   s.streaming = { c: 900 }
@@ -208,7 +212,7 @@ test('in quorum mode the last voter of the key must have the commits that the de
   assert.deepEqual(await s.step(), ['sync a:c:0'])
 })
 
-test('in quorum mode a restored sync key that promises more than synchronous_standby_names guarantees is corrected at once (seed 21050398)', async () => {
+test('in quorum mode a standby for which commits do not wait is removed at once from a sync key that a restore of the DCS has brought back', async () => {
   const s = new Synchronous({ synchronous_mode: 'quorum' }).key('a', 'b')
   s.streaming = {}
   assert.deepEqual(await s.step(), ['sync a::0'], 'commits wait for nobody, so nobody may take over')
@@ -217,7 +221,7 @@ test('in quorum mode a restored sync key that promises more than synchronous_sta
   assert.deepEqual(await s.step(), ['sync a::0', 'names ANY 1 (b)', 'sync a:b:0'])
 })
 
-test('in quorum mode a key that makes an election harder is written whatever WAL the standbys have', async () => {
+test('in quorum mode a sync key whose quorum is too low gets the higher quorum at once, even while the standbys lag', async () => {
   const s = new Synchronous({ synchronous_mode: 'quorum' })
   await s.step()
   s.key('a', 'b,c', 0)
@@ -226,7 +230,7 @@ test('in quorum mode a key that makes an election harder is written whatever WAL
   assert.deepEqual(await s.step(), ['sync a:b,c:1'], 'with the key of the backup each of them could take over alone')
 })
 
-test('in quorum mode all standbys vote and the key follows within the cycle, and a switch from mode on changes only the syntax of the setting', async () => {
+test('in quorum mode one cycle lists all standbys in synchronous_standby_names and the sync key, and a switch to quorum mode turns "2 (b,c)" into "ANY 2 (b,c)"', async () => {
   const s = new Synchronous({ synchronous_mode: 'quorum' })
   assert.deepEqual(await s.step(), ['sync a::0', 'names ANY 1 (b,c)', 'sync a:b,c:1'])
   assert.ok(s.said('INFO Setting leader to a, quorum to 1 of (b, c)'))
@@ -239,7 +243,7 @@ test('in quorum mode all standbys vote and the key follows within the cycle, and
   assert.equal(before.live, 'ANY 2 (b,c)')
 })
 
-test('the key names a standby at most 0.2 s after it has caught up, because until then it may not take over', async () => {
+test('the sync key names a standby at most 0.2 s after it has caught up, because until then it cannot be elected', async () => {
   const short = { ttl: 5, loop_wait: 1, retry_timeout: 1 }
   for (const settings of [
     { synchronous_mode: 'quorum' },
@@ -269,7 +273,7 @@ test('the key names a standby at most 0.2 s after it has caught up, because unti
   }
 })
 
-test('without strict mode a new primary keeps absent standbys for retry_timeout, and no longer', async () => {
+test('without strict mode a new primary keeps standbys that have not connected in synchronous_standby_names for retry_timeout, and then drops them', async () => {
   for (const [mode, names, quorum] of [
     [true, 'b', 0],
     ['quorum', 'ANY 1 (b)', 0],
@@ -287,7 +291,7 @@ test('without strict mode a new primary keeps absent standbys for retry_timeout,
 })
 
 for (const mode of [true, 'quorum']) {
-  test(`commits wait for a standby as long as a write that makes it electable can still arrive (${mode})`, async () => {
+  test(`a disconnected standby stays in synchronous_standby_names while a timed-out write that adds it to the sync key can still arrive (synchronous_mode: ${mode})`, async () => {
     const s = new Synchronous({ synchronous_mode: mode }).key('a', null)
     const writeSync = s.ha.dcs.writeSync.bind(s.ha.dcs)
     Object.assign(s.ha.dcs, { writeSync: async () => ({ kind: 'unknown', reason: 'timeout' }) })
@@ -299,7 +303,7 @@ for (const mode of [true, 'quorum']) {
     assert.deepEqual(await s.step(), ['sync a:b:0', 'sync a::0', 'names none'])
   })
 
-  test(`a standby is not electable while a reload that drops it is outstanding (${mode})`, async () => {
+  test(`a standby that returns while the reload that drops it is outstanding is written to synchronous_standby_names again before it re-enters the sync key (synchronous_mode: ${mode})`, async () => {
     const s = new Synchronous({ synchronous_mode: mode })
     s.streaming = { b: 1000 }
     await s.step()
@@ -312,14 +316,14 @@ for (const mode of [true, 'quorum']) {
     assert.deepEqual(await s.step(), [`names ${s.live}`, 'sync a:b:0'])
   })
 
-  test(`a restored key does not make a standby electable that is still catching up (${mode})`, async () => {
+  test(`a standby that is still catching up is removed from a sync key that a restore of the DCS has brought back (synchronous_mode: ${mode})`, async () => {
     const s = new Synchronous({ synchronous_mode: mode })
     s.streaming = { b: 900 }
     await s.step()
     assert.deepEqual(await s.key('a', 'b').step(), ['sync a::0'])
   })
 
-  test(`a key that was damaged or deleted is rewritten with a warning, and then stays as it is (${mode})`, async () => {
+  test(`a sync key that was damaged or deleted is rewritten once, with a warning (synchronous_mode: ${mode})`, async () => {
     const withQuorum = (quorum: number | string): string => printJson({ leader: 'a', sync_standby: 'b', quorum })
     for (const text of [null, '', '{', '{}', withQuorum('many'), withQuorum(-1), withQuorum(7)]) {
       const s = new Synchronous({ synchronous_mode: mode })
@@ -334,7 +338,7 @@ for (const mode of [true, 'quorum']) {
     }
   })
 
-  test(`a new agent takes the voters out of a key with a negative quorum until they have caught up (${mode})`, async () => {
+  test(`a new agent that finds a sync key with a negative quorum removes the standbys from it until they have caught up (synchronous_mode: ${mode})`, async () => {
     const s = new Synchronous({ synchronous_mode: mode }).key('a', 'b', -1)
     Object.assign(s, { live: mode === true ? 'b' : 'ANY 1 (b)', streaming: { b: 900 } })
     assert.deepEqual(await s.step(), ['sync a::0'])
@@ -343,7 +347,7 @@ for (const mode of [true, 'quorum']) {
     assert.deepEqual([await s.step(), await s.step()], [['sync a:b:0'], []])
   })
 
-  test(`after synchronous_standby_names has let other standbys acknowledge commits, a standby must catch up again (${mode})`, async () => {
+  test(`if synchronous_standby_names is found changed so that commits could bypass a standby, that standby leaves the sync key until it has caught up (synchronous_mode: ${mode})`, async () => {
     for (const text of ['', '*', 'b,x', 'ANY 1 (b,x)', '((']) {
       const s = new Synchronous({ synchronous_mode: mode, synchronous_mode_strict: true })
       s.streaming = { b: 1000 }
@@ -371,7 +375,7 @@ async function callsBeforePromotion(s: Synchronous, hasGivenUp = false): Promise
   return s.calls
 }
 
-test('after a promotion at a torn record no standby confirms commits before it has the WAL after the fork', async () => {
+test('after a promotion whose WAL may end in an incomplete record, the placeholder blocks commits until a standby has the WAL after the fork', async () => {
   const s = new Synchronous({ synchronous_mode: 'quorum', synchronous_mode_strict: true }).key('c', 'a,b', 1)
   const segmentEnd = 2 ** 24
   const observe = s.ha.sql.observe.bind(s.ha.sql)
@@ -388,7 +392,7 @@ test('after a promotion at a torn record no standby confirms commits before it h
   assert.deepEqual(await s.step(), ['names ANY 1 (b)', 'sync a:b:0'])
 })
 
-test('a leader that gives up its promotion names the standbys that have all of its WAL, if commits would wait for them', async () => {
+test('a leader that gives up its promotion names in the sync key the standbys that have all of its WAL, but only if no commit could succeed without them', async () => {
   for (const [mode, live, c, calls] of [
     [true, 'b', 900, ['sync a:b:0']],
     [true, '2 (b,c)', 900, []],
@@ -416,43 +420,43 @@ const PROMOTIONS: readonly (readonly [
   calls: readonly string[],
 ])[] = [
   [
-    'without strict mode, the other members of the sync key become synchronous',
+    'without strict mode, the former leader becomes the synchronous standby',
     { synchronous_mode: true },
     ['b', 'a', 0],
     ['sync a:b:0', 'names b'],
   ],
   [
-    'in strict mode, the other members of the sync key become synchronous',
+    'in strict mode, the former leader and its other synchronous standby become synchronous',
     { synchronous_mode: true, synchronous_mode_strict: true },
     ['b', 'a,c', 0],
     ['sync a:b,c:0', 'names 2 (b,c)'],
   ],
   [
-    'after a change from quorum mode, the former voters may lack commits and so leave the sync key',
+    'after a change from quorum mode to synchronous mode, the former voters, which may lack commits, leave the sync key',
     { synchronous_mode: true },
     ['b', 'a,c', 1],
     ['sync a::0'],
   ],
   [
-    'in quorum mode, a voter that wins lists all other members and keeps the quorum of the sync key',
+    'in quorum mode, if a voter has won, the former leader and the other voters become the voters, with the same quorum',
     { synchronous_mode: 'quorum' },
     ['b', 'a,c,d', 2],
     ['sync a:b,c,d:2', 'names ANY 1 (b,c,d)'],
   ],
   [
-    'in quorum mode, a winner from outside the sync key raises the number of standbys that commits wait for by one',
+    'in quorum mode, if the winner was no voter, commits wait for one more standby',
     { synchronous_mode: 'quorum' },
     ['b', 'c,d', 1],
     ['sync a:b,c,d:1', 'names ANY 2 (b,c,d)'],
   ],
 ]
 for (const [title, settings, [leader, standbys, quorum], calls] of PROMOTIONS)
-  test(`${title} before the first commit of the new primary`, async () => {
+  test(`before the first commit of a new primary: ${title}`, async () => {
     const s = new Synchronous(settings).key(leader, standbys, quorum)
     assert.deepEqual(await callsBeforePromotion(s), calls)
   })
 
-test('where there is no key yet the new primary is named in one before its first commit', async () => {
+test('if there is no sync key yet, a promotion first writes one that names the new primary as the leader', async () => {
   for (const mode of [true, 'quorum']) {
     const s = new Synchronous({ synchronous_mode: mode })
     assert.deepEqual(await callsBeforePromotion(s), ['sync a::0'])
@@ -470,7 +474,7 @@ test('a promotion waits if another writer has just changed the sync key', async 
   }
 })
 
-test('a winner reserves its timeline before it names itself in the sync key (seed 32000364)', async () => {
+test('the winner of an election reserves its timeline in the status key before it names itself in the sync key', async () => {
   const s = new Synchronous({ synchronous_mode: 'quorum' }).key('b', 'a,c', 1).leader(null)
   Object.assign(s.server, { role: 'replica', inRecovery: true })
   s.peer('c', { lsn: lsn(1000), timeline: timeline(1) })
@@ -479,7 +483,7 @@ test('a winner reserves its timeline before it names itself in the sync key (see
   assert.match(writes.join(' '), /^status \d+ sync a:b,c:1/)
 })
 
-test('a standby whose name PostgreSQL shortens is synchronous, and the key has its whole name', async () => {
+test('a standby whose name PostgreSQL cuts to 63 characters becomes synchronous, and the sync key has its whole name', async () => {
   const long = 'postgresql-production-eu-central-1a-member-0.internal.example.org'
   for (const mode of [true, 'quorum']) {
     const s = new Synchronous({ synchronous_mode: mode }).member(long)
@@ -493,7 +497,7 @@ test('a standby whose name PostgreSQL shortens is synchronous, and the key has i
 })
 
 for (const mode of [true, 'quorum']) {
-  test(`a standby that may have missed commits under ALTER SYSTEM is not electable until it has caught up (${mode})`, async () => {
+  test(`after ALTER SYSTEM has overridden synchronous_standby_names, the standby leaves the sync key until it has caught up (synchronous_mode: ${mode})`, async () => {
     const s = new Synchronous({ synchronous_mode: mode, synchronous_mode_strict: true })
     s.streaming = { b: 1000 }
     assert.equal((await s.step()).at(-1), 'sync a:b:0')
@@ -508,7 +512,7 @@ for (const mode of [true, 'quorum']) {
   })
 }
 
-test('a stalled standby is replaced despite its sync_priority, and returns a minute after it has caught up', async () => {
+test('a stalled synchronous standby is replaced despite its higher sync_priority, and becomes synchronous again a minute after it has caught up', async () => {
   const s = new Synchronous({ synchronous_mode: true }).member('b', { tags: { sync_priority: 9 } })
   await s.step()
   const after = (seconds: number, ...confirming: readonly string[]): Promise<readonly string[]> => {
@@ -523,7 +527,7 @@ test('a stalled standby is replaced despite its sync_priority, and returns a min
   assert.deepEqual(await after(10, 'b', 'c'), ['sync a::0', 'names b', 'sync a:b:0'])
 })
 
-test('a standby with the logical slots becomes synchronous, and stays so when the other has them too', async () => {
+test('the standby that has copies of the logical slots becomes synchronous and stays so when another gets them too, but a higher sync_priority wins', async () => {
   const s = new Synchronous({ synchronous_mode: true })
   const after = async (b: JsonObject, c: JsonObject, tags: JsonObject = {}): Promise<string> => {
     const cdc = { lsn: 900, timeline: 1, database: 'd', plugin: 'p' }

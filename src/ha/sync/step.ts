@@ -59,7 +59,7 @@ function ignoresReloads({ memory, settings, clock }: SyncScope, shown: string): 
   return minimumSync(settings) === 0 && shown === STRICT_PLACEHOLDER && (requested ?? shown) !== shown && isOverdue
 }
 
-/** A new primary expects no standby if none is left, or if it has already waited for them in vain. */
+/** Builds the planner's policy. A new primary stops waiting for standbys if no member is left that could be one, or if its wait has timed out. */
 function policyOf(c: SyncScope): Policy {
   const { awaitedSince, crashedLeader } = c.memory.sync
   return {
@@ -127,8 +127,8 @@ export async function prepareSyncForPromotion(c: Promoting): Promise<Preparation
 }
 
 /**
- * Deletes the `sync` key in a standby cluster. Its leader follows the remote primary, so the key's promise about this cluster's own commits
- * is over. If the key stayed, only the members that it names could be promoted later.
+ * Deletes the `sync` key in a standby cluster. Its leader follows the remote primary, so the key no longer says which members have all commits. If
+ * the key stayed, only the members that it names could be promoted later.
  */
 export async function forgetPromises(c: KeyWriter & Pick<Cycle, 'log'>): Promise<void> {
   if (c.view.sync.leader === null || (await deleteSync(c)) !== 'done') return

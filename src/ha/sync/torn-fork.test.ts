@@ -8,7 +8,10 @@ import { mayEndInTornRecord } from './torn-fork.ts'
 
 const SEGMENT_END = lsn(2 ** 24)
 
-/** Judges a standby that has received WAL up to the end of a segment, and has replayed less. */
+/**
+ * Tells whether a standby's WAL may end in an incomplete record, given the LSN at which the old primary shut down. The standby has received WAL up
+ * to the end of a segment, and has replayed less.
+ */
 async function mayBeTorn(shutdownLsn: number): Promise<boolean> {
   const s = new Scene()
   s.config({ synchronous_mode: true }).server.inRecovery = true
@@ -23,7 +26,7 @@ async function mayBeTorn(shutdownLsn: number): Promise<boolean> {
   return mayEndInTornRecord(c)
 }
 
-test('a clean shutdown of the old primary rules out a torn record only for a standby that has all of its WAL', async () => {
+test('a clean shutdown of the old primary rules out an incomplete last WAL record only on a standby that has received the WAL up to that shutdown', async () => {
   assert.equal(await mayBeTorn(SEGMENT_END + 4096), true)
   assert.equal(await mayBeTorn(SEGMENT_END), false)
 })

@@ -64,7 +64,7 @@ export interface ServerFacts {
   archiver: ArchiverFacts | null
   /** The position up to which a restarted standby has replayed; `null`: it has replayed all that it has. */
   replaysAt: number | null
-  /** `null`: its WAL cannot be measured. */
+  /** What reading the server's `pg_wal` finds; `null`: the end of its WAL cannot be measured. */
   wal: { readonly damage: string | null } | null
   doubt: WalDoubt | null
 }

@@ -4,7 +4,7 @@ import { poolerName } from '../../operator/core/names.ts'
 import { BACKUPS, CLUSTERS, type Kubectl } from '../kubectl.ts'
 
 export interface ReportRequest {
-  /** If this is `undefined`, the file gets a name with the time. */
+  /** The path of the report. If this is `undefined`, the file gets a name with the current time. */
   readonly file: string | undefined
   /** The report has this many lines of each log. With 0 it has no logs. */
   readonly tail: number

@@ -10,7 +10,7 @@ import { KnownValues } from '../../report/secret-text.ts'
 import { KubernetesRedaction } from './redaction.ts'
 import { report } from './report.ts'
 
-// Every planted secret contains LEAK.
+// Every secret in the test data contains the word LEAK, so that a search of the support bundle finds any that is not masked.
 const folder = mkdtempSync(join(tmpdir(), 'matriarch-report-'))
 after(() => rmSync(folder, { recursive: true }))
 
@@ -144,7 +144,7 @@ const LOG = [
   encodeURIComponent(ODD),
   ODD.replaceAll("'", "''"),
   btoa('LEAK-superuser'),
-  // No object has the following secrets, so only the patterns can find them.
+  // The following secrets are in no Kubernetes object, so the redaction must recognize them by the text around them.
   "STATEMENT: ALTER ROLE a PASSWORD\n\t'LEAK'",
   "EXECUTE 'ALTER ROLE a PASSWORD ''LEAK'''",
   'ALTER ROLE a PASSWORD $x$LEAK$x$',
@@ -184,7 +184,7 @@ async function bundle(forbidden = /^$/, file = join(folder, `${count++}.tar.gz`)
   return { file, said: said.join('\n'), paths: tar('-tzf').trim().split('\n'), text: tar('-xzOf') }
 }
 
-test('no secret of a Secret, a variable, a manifest, the configuration or a log is in the bundle', async () => {
+test('the support bundle contains no secret value from a Secret, an environment variable, a manifest, the configuration or a log', async () => {
   const { text, said } = await bundle()
   const leaks = `${text}\n${said}`.split('\n').filter((line) => line.includes('LEAK') || line.includes(btoa('LEA')))
   assert.deepEqual(leaks, [])

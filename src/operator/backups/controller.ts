@@ -86,7 +86,8 @@ export class BackupController {
   }
 
   /**
-   * The controller calls this before it lists again, because no watch reports what was deleted between two watches.
+   * Drops the known objects of this kind. The main controller calls this before it lists them again, because no watch reports what was deleted
+   * between two watches.
    * @param namespace an empty name means all namespaces
    */
   forget(kind: string, namespace: string): void {

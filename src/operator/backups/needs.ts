@@ -8,9 +8,9 @@ import { readObject, readPlace, type Scope } from '../origin/variables.ts'
 import type { ReconcileScope } from '../parts/reconcile-scope.ts'
 
 /**
- * This runs before the pod template changes. A pod that lacks a Secret or a claim of `spec.backup` would not start, and by then the old pod is
- * gone.
- * @returns why the pods cannot follow the manifest
+ * Checks the Secrets and the claim that `spec.backup` names, before the pod template changes. A pod that lacks one of them would not start, and by
+ * then the old pod is gone.
+ * @returns why the pods cannot get this `spec.backup`, or `null` if they can
  */
 export async function whyNoBackupSection({
   api,

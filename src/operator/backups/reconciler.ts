@@ -11,9 +11,9 @@ import type { Settings } from '../core/settings.ts'
 import { readObject, readPlace, type Scope, writeSecret } from '../origin/variables.ts'
 import { askForReport, findLeader, type Leader } from './leader.ts'
 
-/** A cluster and the objects that name it. */
+/** A cluster with the Backups and ScheduledBackups that refer to it. */
 export interface ClusterBackups {
-  /** It is `null` if no cluster has that name. */
+  /** The cluster's manifest, or `null` if no cluster has the name that the Backups and ScheduledBackups refer to. */
   readonly cluster: JsonObject | null
   /** Oldest first. */
   readonly backups: readonly JsonObject[]

@@ -10,7 +10,7 @@ const authority = newAuthority('orders CA', until('2060-01-01'))
 const hosts = ['orders', 'orders.shop.svc']
 const { certificate } = newServerCertificate(authority, hosts, until('2031-01-01'))
 
-test('only the CA may sign, and its expiry date after 2049 is encoded correctly', () => {
+test('the CA certificate is marked as a CA and the server certificate is not, and an expiry date after 2049 is encoded correctly', () => {
   const [ca, server] = [new X509Certificate(authority.certificate), new X509Certificate(certificate)]
   assert.deepEqual([ca.ca, server.ca, server.checkIssued(ca)], [true, false, true])
   assert.equal(Date.parse(ca.validTo), Date.parse('2060-01-01'))

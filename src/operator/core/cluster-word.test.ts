@@ -6,7 +6,11 @@ import { judgeWord, type WordFacts } from './cluster-word.ts'
 const FOR_POD = { kind: 'wait', reason: 'a pod', isForPods: true } as const
 const REFUSED = { ...FOR_POD, patienceMs: 60_000 }
 
-/** Returns `PostgresClusterStatus` for each moment, which is a time in seconds with its facts. Each moment starts from the previous status. */
+/**
+ * Simulates a series of reconciles, and returns the `PostgresClusterStatus` after each.
+ * @param first the `PostgresClusterStatus` before the first reconcile
+ * @param moments the time of each reconcile in seconds, and how the cluster then differs from a healthy one
+ */
 function words(first: string, ...moments: readonly (readonly [number, Partial<WordFacts>])[]): string {
   let previous: JsonObject = { PostgresClusterStatus: first, observedGeneration: 1 }
   const calm = { generation: 1, hasFailed: false, activity: null, isDown: false }
@@ -19,12 +23,12 @@ function words(first: string, ...moments: readonly (readonly [number, Partial<Wo
   return judged.join(' ')
 }
 
-test('a cluster is Running only when it serves', () => {
+test('while it serves no clients, a new cluster stays Creating and an updating one becomes UpdateFailed, and neither is Running', () => {
   assert.equal(words('', [0, { isDown: true }], [900, { isDown: true }], [901, {}]), 'Creating Creating Running')
   assert.equal(words('Updating', [0, { isDown: true }], [100, { isDown: true }]), 'Updating UpdateFailed')
 })
 
-test('an outage or a missing member that the operator did not cause is SyncFailed, whatever fails because of it', () => {
+test('an outage or a missing member that the operator did not cause makes the cluster SyncFailed, even if a reconcile fails or the manifest changes meanwhile', () => {
   for (const fault of [{ isDown: true }, { activity: FOR_POD }, { isDown: true, hasFailed: true }])
     assert.equal(
       words('Running', [0, fault], [900, { ...fault, generation: 2 }], [901, {}]),
@@ -41,7 +45,7 @@ test('a replacement pod that does not run makes the cluster UpdateFailed after a
   )
 })
 
-test("a long copy of a member's data is no failure, and does not count toward the deadline of a later wait", () => {
+test("a cluster stays Updating during a long copy of a member's data, and that time does not count toward the deadline for a pod that is stuck later", () => {
   const [copy, stuck] = [{ activity: FOR_POD }, { activity: REFUSED }]
   assert.equal(words('Updating', [0, stuck], [9, copy], [9000, copy], [9001, stuck]), 'Updating '.repeat(4).trim())
 })

@@ -34,7 +34,7 @@ export interface WordFacts {
 
 export interface JudgedWord {
   readonly word: ClusterWord
-  /** Since when the cluster waits for something that has a deadline. */
+  /** Since when the operator has been waiting for something that has a deadline, such as a pod that does not start. */
   readonly stalledSince: string | null
   readonly isOverdue: boolean
 }

@@ -26,7 +26,7 @@ function choice(more: JsonObject, changes: Partial<ImageFacts> = {}): ImageChoic
   return chooseImage({ manifest, settings, set, status: RUNNING, nowMs: 25 * HOUR_MS, ...changes }, new ImageTurns(8))
 }
 
-test('a new default image waits for the maintenance window, also for the poolers alone', () => {
+test('a new default image waits for the maintenance window, even if only the poolers use the default image', () => {
   const delay = { text: 'the image new follows in the next maintenance window', againMs: HOUR_MS }
   assert.deepEqual(choice(LATER), { image: 'old', delay })
   assert.deepEqual(choice(LATER, { nowMs: 26 * HOUR_MS }), { image: 'new' })
@@ -61,7 +61,7 @@ test('one cluster gets a new default image first, and several follow only after 
   assert.equal(going(HOUR_MS, 'b', 'c', 'd'), '')
   turns.note('a', RUNNING, HOUR_MS)
   assert.equal(going(HOUR_MS, 'b', 'c', 'd'), 'bc')
-  // `b` and `c` are stuck for reasons other than the image, so their turns expire and `d` gets one.
+  // `b` and `c` have not finished updating after an hour, for reasons other than the image. They stop blocking `d`, which may now update too.
   turns.note('b', { ...FAILED, phase: 'Healthy' }, 2 * HOUR_MS)
   assert.equal(going(2 * HOUR_MS, 'b', 'c', 'd'), 'bcd')
 })

@@ -96,7 +96,10 @@ function presentImage({ manifest, set }: ImageFacts): string {
   return textAt(set, 'metadata', 'annotations', DEFAULT_IMAGE) || own
 }
 
-/** A new image is applied at once if it replaces no pod, if a major upgrade needs it, or if it may repair a failed change, as a revert does. */
+/**
+ * A new image is applied at once if it replaces no pod, if a major upgrade needs it, or if it may repair a failed update. Setting the previous image
+ * again is such a repair.
+ */
 function isUrgent({ manifest: { spec }, settings, status }: ImageFacts): boolean {
   const word = textAt(status, 'PostgresClusterStatus')
   if (spec.instances === 0 || (spec.image !== null && spec.pooler === null)) return true

@@ -25,7 +25,7 @@ export function isGuarded(object: JsonObject, settings: Settings): boolean {
   )
 }
 
-/** Also finds misspellings of `deletionProtection`, because the manifest's author relies on the protection. */
+/** Lists the fields of the spec that turn on deletion protection. A misspelt `deletionProtection` counts too, because the author relies on it. */
 function protections(object: JsonObject): readonly string[] {
   const spec = mapAt(object, 'spec')
   return Object.keys(spec).filter((key) => /^(enable)?del\w*prot/i.test(key) && spec[key])

@@ -87,7 +87,10 @@ export function lostPoolerEvent(pod: string, node: string): ClusterEvent {
   return { type: 'Warning', reason: 'PoolerLost', message }
 }
 
-/** The workloads are deleted first, because an agent that still runs would create its ConfigMaps again. */
+/**
+ * The kinds for the `kubectl delete` commands that the Event suggests. The workloads come first, because a running agent would recreate its
+ * ConfigMaps.
+ */
 const DELETIONS = ['cronjob,deploy,sts --cascade=foreground', 'pvc,secret,pdb,svc,ep,cm,rolebinding,role,sa']
 
 /**

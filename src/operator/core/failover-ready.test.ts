@@ -14,7 +14,7 @@ test('FailoverReady is true only if every forecast says that writes continue', (
   for (const state of [null, {}, { forecasts: 5 }]) assert.equal(failoverCondition(state).reason, 'NotReported')
 })
 
-test('a negative or unknown forecast is checked again, but only for a while after a change', () => {
+test('a FailoverReady that is False or Unknown is checked again every 10 s, but only for a while after the condition has changed', () => {
   const at = '2030-01-01T00:00:00Z'
   const recheck = (afterMs: number, ...writes: readonly string[]) =>
     failoverRecheckMs({ conditions: [{ ...conditionOf(...writes), lastTransitionTime: at }] }, Date.parse(at) + afterMs)
@@ -24,7 +24,7 @@ test('a negative or unknown forecast is checked again, but only for a while afte
   )
 })
 
-test('a standby in the zone of the leader is checked again, because the leader may be about to choose another', () => {
+test("while NodesHealthy newly reports a synchronous standby in the leader's zone, the cluster is checked again every 10 s, because the leader may choose another", () => {
   const at = '2030-01-01T00:00:00Z'
   const recheck = (reason: string, afterMs: number) => {
     const conditions = [{ ...conditionOf('continue') }, { type: 'NodesHealthy', reason, lastTransitionTime: at }]
@@ -36,7 +36,7 @@ test('a standby in the zone of the leader is checked again, because the leader m
   )
 })
 
-test('a member counts as able or unable to take over only if the forecast is sure', () => {
+test('a member is rated fit or unfit to take over as the forecast says, and unknown if the forecast is missing or uncertain', () => {
   const fitness = (takeover: { can: boolean; unknown?: string; onlyBySwitchover?: true }): string =>
     fitnessOf({ members: [{ name: 'shop-1', takeover }] }, 'shop-1')
   assert.equal(fitness({ can: false }), 'unfit')
@@ -72,7 +72,7 @@ test('FailoverReady is false if writes depend on members that share a node', () 
   assert.equal(conditionWith('aab', { sync: 'on' }, ['shop-2']).status, 'True')
   assert.equal(conditionWith('aab', { sync: 'quorum' }, ['shop-1', 'shop-2'], 1).status, 'False')
   assert.equal(conditionWith('aab', { sync: 'off' }, []).status, 'True')
-  // All members share the node in a single-node Kubernetes, where scripts wait for this condition.
+  // In a single-node Kubernetes all members share the node. FailoverReady is still true there, because scripts wait for it.
   assert.equal(conditionWith('aa', { sync: 'off' }, []).status, 'True')
   assert.equal(conditionWith('abb', { sync: 'on' }, ['shop-1']).status, 'True')
   assert.equal(conditionWith('abb', { sync: 'on', strict: true }, ['shop-1']).status, 'False')

@@ -20,7 +20,7 @@ function facts(codes: readonly MemberProblem['code'][] = [], isCurrent = true): 
   return { leader, pods: [leader], configuration: { backup: {} } }
 }
 
-/** Prints the status of the conditions for archiving, the last backup, the recovery window and other problems, in this order. */
+/** Returns the status of the conditions for archiving, the last backup, the recovery window and other problems, in this order. */
 const states = (given: HealthFacts, backup: JsonObject): string =>
   healthConditions(given, { backup })
     .map(({ status }) => status)
@@ -47,14 +47,14 @@ test("failing archiving makes the recovery window's condition false too, while a
   assert.deepEqual([window?.status, window?.message], ['False', `PITR reaches no moment after ${AT}`])
 })
 
-test('a backup condition is unknown without the report or the leader that it needs', () => {
+test('a backup condition is Unknown if the backup report lacks its data, and those for archiving and the recovery window also if there is no leader', () => {
   assert.equal(states(facts(), {}), 'Unknown Unknown Unknown True')
   assert.equal(states(facts(), summary({ archiving: null, recovery_window: null })), 'Unknown True Unknown True')
   assert.equal(states(facts(), summary({ recovery_window: { unknown: 'no listing' } })), 'True True Unknown True')
   assert.equal(states({ ...facts(), leader: null }, summary()), 'Unknown True Unknown True')
 })
 
-test('a backup failure on a leader whose pod may still lack the repository raises an alarm only if a backup was made before', () => {
+test("a backup failure on a leader whose pod may still lack the repository's variables makes a condition false only if a backup was made before", () => {
   assert.equal(states(facts(['backup_fails'], false), {}), 'Unknown Unknown Unknown True')
   assert.equal(states(facts(['backup_fails'], false), summary()), 'True False True True')
 })
@@ -64,7 +64,7 @@ test('a cluster without backups, and a standby cluster, have no backup condition
     assert.equal(states({ ...facts(), configuration }, summary()), 'True')
 })
 
-test('a failure, its end and each new backup are one event each', () => {
+test('a failure, the end of a failure and a new backup each cause an Event, and a failure that persists causes no further one', () => {
   let before: JsonObject = { PostgresClusterStatus: 'Running' }
   const events = (given: HealthFacts, backup = summary()): string => {
     const now = { ...before, conditions: healthConditions(given, { backup }).map((one) => ({ ...one })) }
@@ -80,7 +80,7 @@ test('a failure, its end and each new backup are one event each', () => {
   assert.equal(events(facts(), summary({}, 'second')), 'Normal BackupCompleted, Normal ProblemFree')
 })
 
-test('a new primary is not said to archive before it has archived a file', () => {
+test('the archiving condition of a new primary is Unknown until it has archived a file', () => {
   const archiving = (last_archived_at: string | null): JsonObject => ({
     archiving: { state: 'working', last_archived_at },
   })
@@ -132,7 +132,7 @@ test('a clone that waits to take over the repository gives that wait as its reas
   assert.equal(reasonWith('a full backup has failed'), 'shop-0: archive_command fails')
 })
 
-test('advice names the manifest and kubectl', () => {
+test("an agent's advice is reworded to name fields of the manifest and kubectl, instead of agent settings and journalctl", () => {
   const text = 'set backup.stanza and archive_command to one of your own; in the output of the agent (journalctl)'
   const pods = [
     { name: 'shop-0', isCurrent: true, isEnding: false, problems: [{ code: 'backup_fails', text }] },
@@ -164,7 +164,7 @@ test('the crash of a backend changes neither the status nor the reason of Proble
   assert.equal(problemFree('disk_full')?.reason, 'MemberProblem')
 })
 
-test('a pooler that was removed from the manifest causes no problem, although its router has not signed off', () => {
+test('a missing router is no problem if it belonged to a pooler that was removed from the manifest, and any other missing router is one', () => {
   const missing = (router: string, pooler: object | null): string => {
     const problems = [{ code: 'router_fails', text: `start matriarch router on ${router}` }] as const
     return states(

@@ -23,7 +23,7 @@ export interface ReportingPod {
 export interface HealthFacts {
   readonly pods?: readonly ReportingPod[]
   readonly leader?: ReportingPod | null
-  /** It is `null` if no agent answers. */
+  /** The cluster's members as an agent lists them, or `null` if no agent answers. */
   readonly members?: readonly unknown[] | null
   /** The problems of `matriarchctl status`, or `null` if no agent has listed them. */
   readonly listed?: readonly ListedProblem[] | null
@@ -180,10 +180,13 @@ export function backupEvidence(status: JsonObject): JsonObject | null {
   return listAt(status, 'conditions').some((one) => textAt(one, 'type') === BACKUP) ? mapAt(status, 'backup') : null
 }
 
-/** A backup fails with this text if the repository refuses a clone. Archiving then fails too, but only this message says why and for how long. */
+/**
+ * A clone's backup fails with this text if the repository belongs to another cluster. Archiving then fails too, but only the backup's message gives
+ * the cause.
+ */
 const REFUSED_COPY = "the repository is another cluster's"
 
-/** Returns the message of the first false health condition, or of its cause, for the one line that most users read. */
+/** Returns the message for the status's one-line summary: that of the first false condition, unless one of them contains `REFUSED_COPY`. */
 export function firstComplaint(conditions: readonly Condition[]): string | null {
   const messages = conditions.filter(({ status }) => status === 'False').map(({ message }) => message)
   return messages.find((message) => message.includes(REFUSED_COPY)) ?? messages[0] ?? null
@@ -218,7 +221,8 @@ function isOldBackup(condition: Json | undefined, now: JsonObject): boolean {
   const status = textAt(condition, 'status')
   const known =
     status === 'True' ? textAt(condition, 'message').split(' ').at(-1) : textAt(condition, 'lastTransitionTime')
-  // The end of a failure is seen before the leader reports the backup that has ended it.
+  // The condition becomes `Unknown` when a failure ends, before the leader reports the backup that has ended it. That backup must still count as
+  // new.
   const lagMs = status === 'Unknown' ? REPORT_LAG_MS : 0
   return Date.parse(textAt(now, 'backup', 'lastFinishedAt')) + lagMs < Date.parse(known ?? '')
 }

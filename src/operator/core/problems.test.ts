@@ -42,7 +42,7 @@ test('lost commits are a Warning, even while an older problem persists and durin
   assert.match(said([LOST], 'Updating'), /127 commits/)
 })
 
-test('notes, the failover forecast and the members that an update stops are no problem', () => {
+test('ProblemFree ignores notes, the failover forecast, and a member that is silent during an update', () => {
   assert.equal(
     said([{ ...LOST, severity: 'note' }, item('no_successor'), item('status', { reason: 'no_redundancy' })]),
     '',
@@ -51,13 +51,13 @@ test('notes, the failover forecast and the members that an update stops are no p
   assert.equal(said([item('member_silent')], 'SyncFailed'), 'db-0: member_silent')
 })
 
-test('ProblemFree shows a cause without its consequence, but shows the consequence if another condition reports the cause', () => {
+test('ProblemFree hides a problem that another problem has caused, unless that cause is reported by a different condition', () => {
   const full = (code: string): JsonObject => item('disk_full', { causedBy: { code, member: 'db-0' } })
   assert.equal(said([item('retained_wal'), full('retained_wal')]), 'db-0: retained_wal')
   assert.equal(said([item('archive_fails'), full('archive_fails')]), 'db-0: disk_full')
 })
 
-test('a command that loses data is shown together with what it loses, or not at all', () => {
+test('a suggested command that loses data is shown with a sentence about the loss, and is left out if the message has no room for both', () => {
   const way = (text: string): JsonObject => ({ ways: [{ text, command: 'reinit', loses: { what: 'its data' } }] })
   assert.equal(
     said([item('cannot_rewind', way('Copy it.'))]),

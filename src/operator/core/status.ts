@@ -141,13 +141,16 @@ function memberFields({ members, step, restarts, verdict }: MemberFacts, wanted:
   }
 }
 
-/** @param otherwise the message where there is no leader */
+/**
+ * Builds the condition `Writable`.
+ * @param otherwise its message if there is no leader
+ */
 function writable({ verdict }: Pick<MemberFacts, 'verdict'>, otherwise: string): Condition {
   const known = condition('Writable', verdict?.writes === 'yes', verdict?.message ?? otherwise)
   return verdict?.writes === 'unknown' ? { ...known, status: 'Unknown', reason: 'NotKnown' } : known
 }
 
-/** Updates a `Writable` condition that is no longer true, and changes nothing else. */
+/** Returns a patch of the status that updates only `Writable`, and only if that condition was true and no longer is. */
 export function endOfWrites(facts: Pick<MemberFacts, 'verdict'>, previous: JsonObject, nowIso: string): JsonObject {
   const now = writable(facts, 'no member is known to be the leader')
   const wasTrue = listAt(previous, 'conditions').some(

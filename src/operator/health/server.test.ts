@@ -34,7 +34,7 @@ async function claim(vitals: Vitals, outcome: ApiOutcome): Promise<void> {
   await lease.whileHeld(() => Promise.resolve(), end.signal)
 }
 
-test('an operator is ready while it reaches its Lease, also as a standby, and stays alive without it', async (t) => {
+test('/readyz succeeds while the operator can read its Lease, even if another operator holds it, and /healthz succeeds even if it cannot', async (t) => {
   const { vitals, ask } = await serving(t)
   assert.match(await ask('/readyz'), /^503 the operator has not read its Lease yet/)
   await claim(vitals, { kind: 'done', object: { spec: { holderIdentity: 'b' } } })
@@ -46,7 +46,7 @@ test('an operator is ready while it reaches its Lease, also as a standby, and st
   assert.equal(await ask('/readyz?verbose'), '200 ok\n')
 })
 
-test('an operator that has stopped asking for its Lease is not alive', async (t) => {
+test('/healthz and /readyz fail if the operator has not tried to take or renew its Lease for more than five minutes', async (t) => {
   const { time, vitals, ask } = await serving(t)
   vitals.noteClaim(null)
   time.nowMs = 301_000
@@ -87,7 +87,7 @@ test('the metrics list clusters only while the operator holds the Lease, and dro
   assert.deepEqual(await samples('list_failures_total'), ['{kind="Backup"} 1'])
 })
 
-test('a wrong address, a port in use and other requests are refused with the reason', async (t) => {
+test('an invalid OPERATOR_LISTEN or a port in use fails with the reason, an unknown path gets 404, and a POST gets 405', async (t) => {
   const { vitals, address, ask } = await serving(t)
   for (const wrong of ['8080', '127.0.0.1:70000', 'tcp://127.0.0.1:80'])
     await assert.rejects(serveVitals(wrong, vitals), /OPERATOR_LISTEN is ".*": expected :PORT or HOST:PORT/)

@@ -24,7 +24,10 @@ export class Vitals {
     this.#claim = { at: clock.now(), trouble: 'the operator has not read its Lease yet' }
   }
 
-  /** @param trouble it is `null` if the API server has answered, whichever operator holds the Lease */
+  /**
+   * Records an attempt to take or renew the Lease.
+   * @param trouble why it failed, or `null` if the API server has answered, even if another operator holds the Lease
+   */
   noteClaim(trouble: string | null): void {
     this.#claim = { at: this.#clock.now(), trouble }
   }

@@ -27,8 +27,8 @@ function manifestOf(name: string, path: string, more: JsonObject = {}): Manifest
 }
 
 /**
- * Sets up a namespace with a Backup of `shop`, whose path was `own`.
- * @returns a function that reconciles and returns this variable of the pods
+ * Sets up a namespace in which only a Backup is left of the deleted cluster `shop`, whose `spec.backup.path` was `own`.
+ * @returns a function that reconciles a new manifest, and returns the value that its pods get for the environment variable `variable`
  */
 async function afterDeletion(
   variable = 'BACKUP_TAKE_OVER',
@@ -59,7 +59,7 @@ async function afterDeletion(
   }
 }
 
-test('a cluster that is restored from its own Backup takes over its backup repository, at a time that later reconciles do not change', async () => {
+test('a cluster that is restored from its own Backup gets BACKUP_TAKE_OVER, the time for taking over the repository, and later reconciles keep that time', async () => {
   const reconcile = await afterDeletion()
   for (const now of [NOON, '2030-05-01T15:00:00Z'])
     assert.equal(await reconcile(manifestOf('shop', 'own', FROM_BACKUP), now), '2030-05-01T12:01:30.000Z')
@@ -72,7 +72,7 @@ test('a clone with another name, another repository or no Backup takes over no b
   assert.equal(await reconcile(manifestOf('shop', 'own', { clone: { cluster: 'shop', timestamp: NOON } })), undefined)
 })
 
-test('a clone is told that the deleted cluster of its name has stopped only if both have the same backup repository', async () => {
+test('a clone gets BACKUP_ENDED_WRITER only if the operator saw the deleted cluster of the same name stop, and both have the same backup repository', async () => {
   const reconcile = await afterDeletion('BACKUP_ENDED_WRITER')
   const clone = { clone: { cluster: 'shop', timestamp: NOON } }
   assert.equal(await reconcile(manifestOf('shop', 'own', clone)), undefined)

@@ -217,7 +217,10 @@ function wantedSet(manifest: Manifest, settings: Settings): JsonObject {
   return statefulSet(manifest, settings, { replicas: 0, firstConfiguration: '' })
 }
 
-/** @param version the source's major version, or empty if it is not known */
+/**
+ * Returns an error text if the manifest asks for another major version than the clone's source has.
+ * @param version the source's major version, or empty if it is not known
+ */
 function otherVersion({ spec }: Manifest, version: string): string | null {
   if (version === '' || version === spec.version) return null
   return `spec.postgresql.version is ${spec.version}: expected ${version}, the version of the data that are cloned`

@@ -6,7 +6,7 @@ import { Predecessors } from './predecessors.ts'
 const SHOP = 'a/shop'
 const DELETED = { status: { backup: { last: 'F' } } }
 
-/** @param timeline if it is given, the pod is a primary */
+/** Builds a pod. With a `timeline`, the pod is a primary on that timeline. */
 function pod(uid: string, phase: string, timeline?: number, nodeName = 'node'): JsonObject {
   const status = JSON.stringify({ role: timeline ? 'primary' : 'replica', timeline: timeline ?? 9 })
   return {
@@ -27,7 +27,7 @@ function after(...events: readonly JsonObject[]): Predecessors {
   return seen
 }
 
-test('a deleted cluster counts as ended when the kubelets report that all its pods have ended, before or after its object has gone', () => {
+test('a deleted cluster is recorded as stopped for good when the kubelets report that all its pods have ended, before or after its manifest has gone', () => {
   const expected = { backup: 'F', timeline: 3, pod: { spec: { containers: [{ name: 'p' }] } } }
   assert.deepEqual(after(...RUNNING, ...ENDED, DELETED).ended(SHOP), expected)
   assert.deepEqual(after(...RUNNING, DELETED, ...ENDED, ...ENDED).ended(SHOP), expected)
@@ -57,9 +57,10 @@ const UNPROVEN: Readonly<Record<string, readonly JsonObject[]>> = {
   'was refused by its backup repository': [...RUNNING, ...ENDED, { status: { backup: {} } }],
 }
 for (const [what, events] of Object.entries(UNPROVEN))
-  test(`a cluster that ${what} does not count as ended`, () => assert.equal(after(...events).ended(SHOP), null))
+  test(`a cluster that ${what} is not recorded as stopped for good`, () =>
+    assert.equal(after(...events).ended(SHOP), null))
 
-test('the record of a cluster that was deleted days ago is dropped at the next deletion', () => {
+test('the record of a cluster that was deleted two days ago is dropped when another cluster is deleted', () => {
   const seen = after(...RUNNING, ...ENDED, DELETED)
   seen.noticeDeletion('a/other', DELETED, 2 * 86_400_000)
   assert.equal(seen.ended(SHOP), null)

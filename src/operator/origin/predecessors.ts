@@ -29,7 +29,7 @@ interface Watched {
 
 const KEPT_MS = 86_400_000
 
-/** Clusters are named `NAMESPACE/NAME`. */
+/** Records which deleted clusters were seen to end. Its methods take a cluster as `NAMESPACE/NAME`. */
 export class Predecessors {
   readonly #clusters = new Map<string, Watched>()
 

@@ -118,11 +118,14 @@ const BEGIN = `BEGIN; SET LOCAL statement_timeout = '55s'; SET LOCAL synchronous
   SELECT pg_advisory_xact_lock(hashtext('spec.bootstrapSQL'))`
 /** These settings keep a Secret's script out of the log, where it would appear as the context of an error or a warning. */
 const UNLOGGED = `SET LOCAL log_min_messages = panic; SET LOCAL log_statement = none; SET LOCAL log_min_duration_statement = -1`
-/** Within a DO block a COMMIT is an error, so no part of a script can commit without the rest. Its rows are not sent either. */
+/**
+ * The script runs in a DO block, where a COMMIT is an error, so no part of a script can commit without the rest. The block also keeps the results of
+ * its queries from being sent to the operator.
+ */
 const EXECUTE = `SET LOCAL search_path = "$user", public;
   DO $$ BEGIN EXECUTE pg_catalog.current_setting('matriarch_operator.script'); END $$; COMMIT`
 
-/** @returns the error of the script, which can quote it */
+/** Runs a script unless it has run before. @returns PostgreSQL's error, whose text may quote the script, or `null` on success */
 async function runOnce(client: Client, script: Loaded): Promise<DatabaseError | null> {
   const { database, kind, name, key, sql } = script
   const digest = createHash('sha256').update(JSON.stringify([database, kind, name, key]))

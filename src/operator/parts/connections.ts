@@ -60,7 +60,10 @@ function withPlainRest({ spec, ...rest }: Manifest): Manifest {
   return { ...rest, spec: { ...spec, pod: { ...spec.pod, secureConnections: false } } }
 }
 
-/** Waits for a pooler pod that, even while it drains, could not serve its clients once the leader has the new template. */
+/**
+ * Looks for a pooler pod that could not serve its clients once the leader has the new template, and returns a wait for that pod's end. A terminating
+ * pod counts too, because it may still have clients.
+ */
 async function unfitPooler(
   scope: ReconcileScope,
   isUnfit: (pod: JsonObject) => boolean,

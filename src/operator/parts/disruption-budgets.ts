@@ -15,7 +15,10 @@ import type { ReconcileScope } from './reconcile-scope.ts'
 const FORBIDDEN = 403
 const NO_ROOM = 'another budget may select the replicas'
 
-/** @param pods the objects from the API */
+/**
+ * Applies the cluster's disruption budgets.
+ * @param pods the member pods as the API server has returned them
+ */
 export async function keepBudgets(
   scope: ReconcileScope,
   pods: readonly JsonObject[],

@@ -30,7 +30,7 @@ function unknownKeys(path: string, section: Json | undefined, known: ReadonlySet
   return keys.filter((key) => !known.has(key)).map((key) => `spec.patroni.${path}.${key}`)
 }
 
-/** In `postgresql`, each entry of `create_replica_methods` may have a section of its name. */
+/** Removes from the section `postgresql` the keys that `create_replica_methods` names. They configure those methods, and so are not unknown keys. */
 function withoutMethods(name: string, section: Json | undefined): Json | undefined {
   if (name !== 'postgresql' || !isObject(section)) return section
   const methods = section['create_replica_methods']

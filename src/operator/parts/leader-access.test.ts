@@ -39,6 +39,6 @@ test('the operator logs in to no server that lacks the certificate of the cluste
   await assert.rejects(ask(t, newServerCertificate(own, ['other'], validity)), /does not match/)
 })
 
-test('a slow server loses its connection at the deadline for all statements', async (t) => {
+test("the operator's query fails with a timeout error if the server has not answered by the deadline", async (t) => {
   await assert.rejects(ask(t, newServerCertificate(own, ['shop'], validity)), /takes too long/)
 })

@@ -12,7 +12,7 @@ import type { ReconcileScope, ScopeByName } from './reconcile-scope.ts'
 
 export interface KeptPoolers {
   readonly poolers: readonly PoolerState[]
-  /** The wait for the first pooler that has a rolling update. */
+  /** Describes the rolling update of the first pooler that has one under way, or is `null`. */
   readonly rollout: Wait | null
   readonly failures: readonly string[]
 }

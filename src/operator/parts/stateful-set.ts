@@ -144,7 +144,7 @@ function hasTemplate(set: JsonObject, digest: string, images: string): boolean {
   return textAt(noted, 'digest') === digest && (textAt(noted, 'images') || imagesOf(set)) === images
 }
 
-/** A template that cannot run stays out of the StatefulSet, so that even an evicted member comes back as it was. */
+/** Checks that pods of the new template could run. If not, the StatefulSet keeps the old template, so that even an evicted member can start again. */
 async function checkChange(
   scope: Scope,
   before: JsonObject,
@@ -174,7 +174,7 @@ async function checkChange(
   return combined([finding, await checkOnNodes(scope, templates, members, trials)])
 }
 
-/** Finds a template that Kubernetes refuses, also in a new or stopped cluster and after a change of a policy. */
+/** Checks in a dry run that Kubernetes admits a pod of the template. This also covers a new or stopped cluster, and a changed admission policy. */
 async function checkRoutinely(scope: Scope, wanted: JsonObject): Promise<Finding> {
   const obstacle = await scope.recent.unlessDone(
     `${scope.manifest.uid} trial`,

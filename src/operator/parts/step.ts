@@ -8,10 +8,14 @@ import { leads, type Observation } from '../observation.ts'
 import type { ReconcileScope, ScopeByName } from './reconcile-scope.ts'
 import { statefulSetOf } from './stateful-set.ts'
 
-/** On a busy node a switchover can take longer than the agent waits for its answer. */
+/** How long the operator polls for a new leader if the result of a switchover is unknown. On a busy node it can outlast the agent's own wait. */
 const LATE_SWITCHOVER_MS = 60_000
 
-/** Carries out one step for the members. @param onRestart called if PostgreSQL was really restarted @returns what went wrong */
+/**
+ * Carries out one step for the members.
+ * @param onRestart called if PostgreSQL was really restarted
+ * @returns what went wrong
+ */
 export async function perform(
   { api, clock, manifest, budget }: ScopeByName & Pick<ReconcileScope, 'clock'>,
   step: RolloutStep,

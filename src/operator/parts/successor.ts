@@ -154,8 +154,8 @@ export async function endTrials(scope: Scope): Promise<void> {
 
 /**
  * Tries new images, requests and placement with trial pods, as `trial-pods.ts` explains.
- * @param members all pods of the cluster, or an empty list if any of them does not run. That broken pod then gets the new template first, so no
- * trial pod is needed.
+ * @param members all pods of the cluster, or an empty list if any of them does not run. The pod that does not run then gets the new template first,
+ * so no trial pod is needed.
  */
 export async function checkOnNodes(
   scope: Scope,

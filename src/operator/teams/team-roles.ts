@@ -50,7 +50,7 @@ export async function keepTeamRoles(
 const ROLES = `SELECT rolname AS name, rolcanlogin AS "canLogIn", rolsuper AS "isSuperuser",
   ARRAY(SELECT pg_get_userbyid(roleid)::text FROM pg_auth_members WHERE member = r.oid) AS groups FROM pg_roles r`
 
-/** The image writes this file when the container starts. */
+/** Reads why the login of team members could not be set up. The image writes that reason into this file when the container starts. */
 const LOGIN_PROBLEM = "SELECT pg_read_file('/run/login-problem', 0, 1000, true) AS problem"
 
 async function syncTeamRoles(

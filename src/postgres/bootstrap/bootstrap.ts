@@ -34,7 +34,9 @@ interface BootstrapParts extends Context {
 }
 
 const ROLE_LIMIT_MS = 60_000
-/** The `post_bootstrap` script is the user's work, so its sessions override only these two of the user's defaults, as with Patroni. */
+/**
+ * The sessions of the user's `post_bootstrap` script get only these two settings from the agent, and otherwise keep their defaults, as with Patroni.
+ */
 const SCRIPT_OPTIONS = '-c synchronous_commit=local -c statement_timeout=0'
 
 /** Makes a new cluster with initdb or a custom bootstrap script. */

@@ -7,7 +7,9 @@ import { parametersFrom } from '../configuration/parameters.ts'
 /** Keys of a custom bootstrap method's section that are not handed to the command. */
 const NOT_PASSED = 'command no_params keep_existing_recovery_conf recovery_conf scope datadir'.split(' ')
 
-/** The section of the custom bootstrap method; `null` if none is configured in full, and initdb makes the cluster (spec postgres.md 4). */
+/**
+ * The section of the custom bootstrap method; `null` if there is none with a `command`, in which case initdb makes the cluster (spec postgres.md 4).
+ */
 export function customMethod(config: Config): JsonObject | null {
   const { bootstrap } = config
   return bootstrap && bootstrap.method !== 'initdb' && bootstrap.custom && isTruthy(bootstrap.custom['command'])

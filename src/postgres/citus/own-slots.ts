@@ -1,6 +1,6 @@
 import type { SlotFact } from '../../ports/postgres-sql.ts'
 
-/** Two or three numbers without leading zeros. */
+/** The end of the name of a slot that Citus has made: two or three numbers without leading zeros, joined by `_`. */
 const NUMBERS = '(0|[1-9][0-9]*)(_(0|[1-9][0-9]*)){1,2}'
 const MOVE = new RegExp(`^citus_shard_move_slot_${NUMBERS}$`)
 const SPLIT = new RegExp(`^citus_shard_split_slot_${NUMBERS}$`)

@@ -19,7 +19,7 @@ export function citusParameters(parameters: Parameters, config: Config): Record<
   }
 }
 
-/** Citus reaches its own server as the agent does, but uses TCP if no socket directory is configured. */
+/** The host by which Citus connects to its own server: the one that the agent uses, or the TCP address if no socket directory is configured. */
 function ownHost(parameters: Parameters, config: Config): string {
   const listening = listeningBy(parameters)
   const { superuser, tcp } = localAddress(config, listening, null)

@@ -182,7 +182,7 @@ export class ReplicaCopies implements Copies {
       if (request.doubt) await writeDoubtNote(dataDir, request.doubt)
       await syncData(this.#parts)
     }
-    // A method with `keep_data` that fails leaves its files.
+    // After a failure the marker of the unfinished copy stays if files are left, as they are after a method with `keep_data`.
     if (done || (await dataDirectory.look()).kind === 'empty') await note().remove()
     if (done) await settleWalLink(dataDir, log)
     if (done && (await isDiskFull(dataDir))) await this.replacement.deleteOldData('The new copy has no room to stream')

@@ -102,7 +102,9 @@ async function backupStart(dataDir: string): Promise<Lsn | null> {
   return parseLsn(/^START WAL LOCATION: (\S+)/m.exec((await readText(join(dataDir, 'backup_label'))) ?? '')?.[1])
 }
 
-/** A segment in which a timeline ends is complete only in the file of the next timeline. */
+/**
+ * Names the segment file with this position. If a timeline ends within the segment, that is the next timeline's file, because only it is complete.
+ */
 function segmentAt(position: Lsn, ancestry: Ancestry, segmentBytes: number): Segment {
   const begin = lsn(position - (position % segmentBytes))
   const timeline = spansFrom(ancestry, lsn(begin + segmentBytes - 1))[0]?.timeline ?? ancestry.timeline

@@ -36,7 +36,7 @@ interface OldDirectory {
   readonly suffix: string
 }
 
-/** The oldest first. */
+/** Lists the data directories that were set aside, the oldest first. */
 export async function oldDirectories(dataDir: string): Promise<readonly OldDirectory[]> {
   const real = await resolved(dataDir)
   const names = await readdir(dirname(real)).catch((): string[] => [])
@@ -93,7 +93,7 @@ export async function setDataAside(
   return moved
 }
 
-/** Before each copy into an empty data directory: moves the WAL and tablespaces that a killed agent has left in its way. */
+/** Moves aside the old WAL and tablespaces that a killed agent had not moved yet. This runs before each copy into an empty data directory. */
 export async function finishSettingAside(dataDir: string): Promise<void> {
   const newest = (await oldDirectories(dataDir)).at(-1)
   if (!newest) return
@@ -118,7 +118,7 @@ export async function deleteReplacedData(
   const inService = await Promise.all((await linkedPlaces(dataDir)).map(({ target }) => resolved(target)))
   for (const { path, suffix } of await oldDirectories(dataDir)) {
     if (!suffix.startsWith('.replaced') || (await isWorkedIn(path))) continue
-    // Old data of another system stay: the cluster may have been created anew while this member looked empty.
+    // Old data with another system identifier stay: the cluster may have been created anew while this member looked empty.
     const own = await peekSystemIdentifier(path)
     if (own !== null && own !== wanted && own !== former) {
       log.warning(

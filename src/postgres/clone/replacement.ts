@@ -36,7 +36,9 @@ export interface FormerData {
 /** What becomes of a member's data when a new copy takes their place (docs/data-safety.md). */
 export class Replacement {
   readonly #parts: Parts
-  /** Only an observation after this moment can allow the deletion of old data; `null`: no old data wait for their deletion. */
+  /**
+   * The old data may be deleted only on the evidence of a server query that was made after this time; `null`: no old data are waiting to be deleted.
+   */
   #waitsSince: Instant | null
   #refusalEnds: Instant | null = null
 
@@ -82,7 +84,7 @@ export class Replacement {
     return failure === null ? { kind: 'overwritten' } : { kind: 'refused', reason: failure }
   }
 
-  /** @returns 0 where the source does not say */
+  /** Runs a query on the source of the copy. @returns its column `n`, or 0 if the source gives no answer */
   async #number({ source }: CopyRequest, sql: string, signal: AbortSignal): Promise<number> {
     return Number((await askUpstream(this.#parts, source, { sql }, signal))?.[0]?.['n'] ?? 0)
   }

@@ -20,7 +20,7 @@ const objects: readonly JsonObject[] = [
 ]
 const report = (settings: JsonObject) => adoptionReport(objects, parseSettings({ docker_image: 'ours', ...settings }))
 
-test("an adoption is blocked by settings that are unknown or were not copied from Zalando's operator", () => {
+test('an adoption is blocked by an unknown setting, and by missing settings that the running cluster needs for its DCS and its backups', () => {
   const { text, blockers } = report({ enable_secret_deletion: false })
   assert.equal(blockers, 3)
   for (const line of [
@@ -31,7 +31,7 @@ test("an adoption is blocked by settings that are unknown or were not copied fro
     assert.match(text, line)
 })
 
-test('changes and ignored fields are listed, without the values of variables', () => {
+test('the report lists what an adoption would change and which fields it would ignore, and prints no value of an environment variable', () => {
   const { text, blockers } = report({ kubernetes_use_configmaps: false, wal_s3_bucket: 'b', api_port: 8080 })
   assert.equal(blockers, 0)
   for (const line of [

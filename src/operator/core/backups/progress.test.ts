@@ -50,7 +50,7 @@ test("a backup that never appears is requested three times, and then the Backup 
   )
 })
 
-test('a Backup waits an hour for a leader', () => {
+test('a Backup stays Pending for an hour while no leader reports on the repository, and then fails', () => {
   const silence = parseReport(null)
   const waiting = full(nextBackupStep(full(), silence, minute(0)).status)
   assert.deepEqual(
@@ -59,7 +59,7 @@ test('a Backup waits an hour for a leader', () => {
   )
 })
 
-test('a Backup expires only when its own repository keeps nothing that old', () => {
+test('a Backup expires only when the repository that it was written to can no longer restore to the time at which the backup finished', () => {
   const backup = full({ phase: 'Completed', series: 'one', finishedAt: printMoment(minute(1)) })
   const from = (at: number): Report => report([], { restorable_from: printMoment(minute(at)) })
   assert(hasExpired(backup, from(2), 'one'))

@@ -16,7 +16,10 @@ export function isOpen(backup: JsonObject): boolean {
 }
 
 export interface BackupStep {
-  /** Each kind writes the status. `order` then asks the leader for a backup, and `complete` first saves the Secret that describes the repository. */
+  /**
+   * What the caller has to do. `note`: only write the status. `order`: write it, and then ask the leader for a backup. `complete`: save the Secret
+   * that describes the repository, and then write the status.
+   */
   readonly kind: 'note' | 'order' | 'complete'
   /** This is a merge patch for the Backup's status. */
   readonly status: JsonObject

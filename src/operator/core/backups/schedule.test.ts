@@ -53,13 +53,13 @@ const backup = (name: string, phase: string, by = 'nightly'): JsonObject => ({
   status: { phase },
 })
 
-test('a new schedule waits for its time, unless it is immediate', () => {
+test('a new schedule makes no Backup before its first due time, except for a single one if it sets immediate', () => {
   assert.equal(made(nightly(NEW)), '')
   assert.equal(made(nightly(NEW, { immediate: true })), 'nightly-20261217110000')
   assert.equal(made(nightly(NEW, { immediate: true }, { lastScheduleTime: NEW })), '')
 })
 
-test('a schedule catches up only on the last missed time, and only once', () => {
+test('a schedule that has missed several due times makes one Backup, for the last of them', () => {
   assert.equal(made(nightly(OLD)), 'nightly-20261217020000')
   assert.equal(made(nightly(OLD, {}, judgeSchedule(nightly(OLD), [], NOW_MS).status)), '')
 })
@@ -73,7 +73,7 @@ test('a schedule makes no Backup while it is suspended or invalid, or while its 
   )
 })
 
-test('a schedule removes its own expired Backups and its older failed ones', () => {
+test('a schedule deletes its own expired Backups, and its failed ones except for the newest three', () => {
   const failures = ['d', 'e', 'f', 'g'].map((name) => backup(name, 'Failed'))
   const all = [backup('a', 'Expired'), backup('b', 'Expired', 'other'), backup('c', 'Completed'), ...failures]
   assert.deepEqual(judgeSchedule(nightly(OLD), all, NOW_MS).obsolete, [all[0], failures[0]])

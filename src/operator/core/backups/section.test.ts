@@ -27,7 +27,7 @@ function made(backup: JsonObject, more: JsonObject = {}) {
   return { variables, dynamic: manifest.spec.patroni.dynamic, set: JSON.stringify(set) }
 }
 
-test("each storage becomes the image's variables, and the bucket of the operator's settings is left out", () => {
+test("S3, Azure, GCS and volume storage in spec.backup each become environment variables, and the default bucket of the operator's settings is not used", () => {
   const s3 = { bucket: 'b', endpoint: 'https://s3.example:9000', accessKeyId: key('id'), secretAccessKey: key('pw') }
   assert.deepEqual(made({ s3, encryptionKey: key('cipher') }).variables, [
     'BACKUP_TOOL=pgbackrest',
@@ -58,7 +58,7 @@ test("each storage becomes the image's variables, and the bucket of the operator
   assert.match(volume.set, /"mountPath":"\/backups".*"claimName":"nfs"/)
 })
 
-test('the schedule joins the other backup settings in the dynamic configuration, and changes no pod', () => {
+test('spec.backup.schedule is merged into the backup section of the dynamic configuration, and does not change the StatefulSet', () => {
   const usual = made({ s3: S3 })
   const own = made({ s3: S3, schedule: '0 3 * * 0' }, { patroni: { dynamicConfig: { backup: { keep_days: 3 } } } })
   assert.deepEqual(usual.dynamic['backup'], { full: 'daily 01:00' })
@@ -109,7 +109,7 @@ test("a Secret's value may have several lines only if the pods get it as a file"
   assert.match(whyUnusable({ ...secret, variable: 'X' }, 'value\n') ?? '', /has a line break/)
 })
 
-test("the storage's CA and keys are mounted, but the pods of an earlier release get the keys' volume only with a new image", () => {
+test("the storage's CA and access keys are mounted as files, but pods that have the keys only as variables get that mount only with a new image", () => {
   const s3 = { ...S3, accessKeyId: key('id'), secretAccessKey: key('pw'), ca: key('pem') }
   const { variables, set } = made({ s3 })
   assert.ok(variables.includes('WALG_S3_CA_CERT_FILE=/etc/backup-repository/ca.crt'))

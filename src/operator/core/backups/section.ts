@@ -1,6 +1,6 @@
 /**
- * Reads `spec.backup`. It becomes the variables and volumes that the image reads, so clones and Backups find the repository as for any
- * cluster.
+ * Reads `spec.backup`. It becomes the variables and volumes that the image reads, so clones and Backups find the repository in the same way as for a
+ * cluster that sets those variables itself.
  */
 import {
   BACKUP_TOOLS,
@@ -167,7 +167,10 @@ function withPlan(backup: FieldReader, tool: string, dynamic: JsonObject): JsonO
   return { ...dynamic, backup: { ...plan, ...section } }
 }
 
-/** @param read the rest of the manifest */
+/**
+ * Adds what `spec.backup` asks for to the parsed spec.
+ * @param read the other fields of the spec, which are parsed already
+ */
 export function withBackupSection(spec: FieldReader, read: ClusterSpec): ClusterSpec {
   if (!spec.has('backup')) return read
   const backup = spec.part('backup')
@@ -223,6 +226,7 @@ export function withKeysVolume(manifest: Manifest, image: string, before: JsonOb
 }
 
 /**
+ * Checks the value of a Secret's key that `spec.backup` refers to.
  * @param value it is empty if the Secret lacks the key
  * @returns why no pod could use the value, in a text that quotes no part of it
  */

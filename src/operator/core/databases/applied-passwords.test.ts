@@ -4,7 +4,7 @@ import { appliedAfter, parseApplied, printApplied } from './applied-passwords.ts
 
 const first = { superuser: 's', replication: 'r', pooler: '', exporter: '', agent: 'a', router: 'o' }
 
-test('only a changed password replaces pods, and only those that hold it', () => {
+test('a changed system password replaces only the pods that use it, and adding or removing a system user replaces none', () => {
   const counters = (before: Partial<typeof first>, now: Partial<typeof first>): readonly number[] => {
     const { memberChanges, poolerChanges } = appliedAfter(appliedAfter(null, { ...first, ...before }), {
       ...first,
@@ -38,7 +38,7 @@ test('poolers keep every router password that a member may have, even if the cha
   assert.deepEqual(parseApplied(printApplied(undone)), undone)
 })
 
-test("the superuser's previous password is kept, for a failover that undoes the change", () => {
+test("after a change of the superuser's password the previous one stays stored, because a failover may undo the change", () => {
   const wanted = { ...first, superuser: 'new-s' }
   assert.equal(appliedAfter(appliedAfter(appliedAfter(null, first), wanted), wanted, true).previousSuperuser, 's')
 })

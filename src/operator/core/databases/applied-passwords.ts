@@ -13,7 +13,10 @@ export interface AppliedPasswords extends SystemPasswords {
    * in.
    */
   readonly previousSuperuser: string
-  /** The password of `agent` before its last change. Pods that have not been replaced since then still use it. It is empty once all are replaced. */
+  /**
+   * The operator's password for the agents' REST API (`agent`) before its last change. Pods that have not been replaced since then still use it. It
+   * is empty once all are replaced.
+   */
   readonly previousAgent: string
   /**
    * The last router password that all members had. Poolers keep it while the pods are replaced, because the old leader still demands it during the

@@ -30,7 +30,7 @@ test('the system identifier shows whether initdb ran before the manifest existed
   assert.ok(!isInitializedSince(systemOf('2026-01-01T00:00:00Z'), '2026-01-01T00:05:00Z'))
 })
 
-test('an entry is refused unless it has exactly one of configMapKeyRef and secretKeyRef', () => {
+test('an entry of spec.bootstrapSQL is refused unless it has exactly one of configMapKeyRef and secretKeyRef', () => {
   for (const entry of [{ database: 'shop' }, { ...SCRIPT, secretKeyRef: SCRIPT.configMapKeyRef }])
     assert.match(JSON.stringify(read({ bootstrapSQL: [entry] })), /bootstrapSQL\[0\].*either configMapKeyRef or/)
 })

@@ -12,7 +12,10 @@ export interface InfrastructureRole extends RoleGrants {
   readonly flags: readonly RoleFlag[]
 }
 
-/** Each source names a Secret in `secretname`, and the keys to read from it. */
+/**
+ * Lists the Secrets with infrastructure roles that the settings name. Each entry has the Secret's name in `secretname`, and the keys to read from
+ * it.
+ */
 export function infrastructureSources(settings: Settings): readonly JsonObject[] {
   const secretname = settings.infrastructure_roles_secret_name
   const numbered = { secretname, userkey: 'user', passwordkey: 'password', rolekey: 'inrole', template: true }
@@ -20,8 +23,8 @@ export function infrastructureSources(settings: Settings): readonly JsonObject[]
 }
 
 /**
- * Reads the roles of one source.
- * @param described the parsed entries of the ConfigMap with the Secret's name, by role
+ * Reads the roles from one entry of `infrastructureSources`.
+ * @param described further details by role, from the ConfigMap that has the same name as the Secret
  * @returns the roles, or a text that says what is wrong
  */
 export function infrastructureRoles(

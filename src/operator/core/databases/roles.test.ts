@@ -30,7 +30,7 @@ test('missing users and databases are created, and owners come before their data
   ])
 })
 
-test('role attributes are added but not removed, and nothing is dropped', () => {
+test("an existing role gains the manifest's attributes and keeps its others, and roles and databases that the manifest lacks are not dropped", () => {
   const facts = server({ app: ['inherit', 'login', 'superuser'], gone: ['login'] }, { shop: 'gone', old: 'gone' })
   assert.deepEqual(told(manifest({ app: ['createrole'] }, { shop: 'app' }), facts), [
     'ALTER ROLE "app" CREATEROLE',

@@ -23,7 +23,7 @@ export function isLoginOf(user: string, login: string): boolean {
 
 export interface SecretChange {
   readonly nextRotation: string
-  /** If this is set, the Secret also gets a new password. */
+  /** The role to log in as from now on. If this is set, the Secret also gets a new password. */
   readonly username?: string
 }
 

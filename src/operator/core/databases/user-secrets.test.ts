@@ -25,7 +25,7 @@ function change(
   return connectionChange(outcome.manifest, user, { username: user, password: 'x', ...data }, { metadata })
 }
 
-test('both URIs encode any password correctly, and need no change afterwards', () => {
+test("the uri and jdbc-uri in a user's Secret escape special characters of the password, and are rewritten only when the password changes", () => {
   const password = `a:b@c/d?e#f%g&h=i+j k'l"(m)*!ü`
   const { data = {}, annotations = {} } = change({ password }) ?? {}
   const uri = new URL(data['uri'] ?? '')
@@ -36,7 +36,7 @@ test('both URIs encode any password correctly, and need no change afterwards', (
   assert.match(change({ ...data, password: 'new' }, { annotations })?.data['uri'] ?? '', /app:new@/)
 })
 
-test("a user's own entry stays, and so does a Secret that another controller keeps", () => {
+test('the operator overwrites no entry that it has not added to a Secret itself, and changes no Secret that another controller owns', () => {
   assert.deepEqual(Object.keys(change({ uri: 'mine', host: 'mine' })?.data ?? {}), ['port', 'database', 'jdbc-uri'])
   assert.equal(change({}, { ownerReferences: [{ kind: 'ExternalSecret' }] }), null)
 })

@@ -11,7 +11,10 @@ export function contradictions(name: string, spec: ClusterSpec): readonly FieldP
   return [...tooFewMembers(spec), ...requestsAboveLimits(spec), ...longPoolerName(name, spec), ...unverifiable(spec)]
 }
 
-/** A single member in synchronous mode is allowed unless the mode is strict: it takes writes alone. */
+/**
+ * Refuses too few members for the synchronous standbys that the manifest demands. Without strict mode a single member is allowed if only one standby
+ * is asked for, because it then commits alone.
+ */
 function tooFewMembers({ instances, patroni: { dynamic } }: ClusterSpec): readonly FieldProblem[] {
   const standbys = Number(dynamic['synchronous_node_count'] ?? 1)
   const isDemanded =

@@ -45,7 +45,7 @@ export interface Manifest {
 }
 
 export interface SecretKey {
-  /** Such as `spec.backup.s3.accessKeyId`. */
+  /** The path of the manifest's field that names the Secret, such as `spec.backup.s3.accessKeyId`. */
   readonly field: string
   readonly name: string
   readonly key: string
@@ -94,14 +94,14 @@ export interface ClusterSpec {
   readonly grants: ReadonlyMap<string, RoleGrants>
 }
 
-/** In both fields, `null` means the default. */
+/** An entry of `spec.userSecrets`: the name of a user's Secret, and the database that it names. `null` means the default. */
 export interface UserSecret {
   readonly name: string | null
   readonly database: string | null
 }
 
 export interface BootstrapScript {
-  /** Such as `spec.bootstrapSQL[0]`. */
+  /** The path of this entry in the manifest, such as `spec.bootstrapSQL[0]`. */
   readonly field: string
   readonly database: string
   readonly kind: 'ConfigMap' | 'Secret'

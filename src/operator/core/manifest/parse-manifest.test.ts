@@ -18,7 +18,7 @@ function problems(spec: JsonObject, metadata?: JsonObject): string {
   return outcome.kind === 'invalid' ? outcome.problems.map(({ key, message }) => `${key} ${message}`).join('; ') : ''
 }
 
-test("a typical manifest for Zalando's operator is understood", () => {
+test("a typical manifest for Zalando's operator is parsed, and none of its fields is ignored", () => {
   const outcome = read({
     users: { zalando: ['superuser', 'createdb'], foo_user: [], reader: null },
     databases: { foo: 'zalando' },

@@ -52,7 +52,7 @@ test('members, poolers and jobs get the pull secrets of the manifest and of the 
   assert.deepEqual(made(own).ignored, [])
 })
 
-test('empty fields, and pull secrets on the service account alone, change no template', () => {
+test('empty imagePullSecrets, podLabels and nodeSelector change no pod template, and neither do pull secrets that only the service account has', () => {
   const { templates } = made({})
   assert.doesNotMatch(JSON.stringify(templates), /imagePullSecrets|nodeSelector/)
   assert.deepEqual(made({ imagePullSecrets: [], podLabels: {}, nodeSelector: {} }, ACCOUNT).templates, templates)
@@ -66,7 +66,7 @@ test('all pods get nodeSelector and podLabels, and no label selector uses those 
   assert.deepEqual(ignored, [])
 })
 
-test('a pod label by which pods are selected is listed as ignored, whatever name the settings give that label', () => {
+test('an entry of spec.podLabels is ignored and reported if selectors use that label, also if the settings rename the label', () => {
   const renamed = { cluster_labels: 'app:pg', cluster_name_label: 'db', pod_role_label: 'role' }
   const others = ['connection-pooler', 'critical-operation', 'statefulset.kubernetes.io/pod-name', 'pod-template-hash']
   for (const [given, keys] of [

@@ -53,7 +53,7 @@ export function podOptionsWithin(
   }
 }
 
-/** The template's own labels win. Without options it stays as it is, so that no pod is replaced. */
+/** Adds the options to a pod template, whose own labels take precedence. Empty options leave the template unchanged, so that no pod is replaced. */
 export function withPodOptions(template: JsonObject, { labels, nodeSelector, pullSecrets }: PodOptions): JsonObject {
   const metadata = mapAt(template, 'metadata')
   return {

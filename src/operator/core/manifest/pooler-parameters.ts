@@ -38,7 +38,7 @@ const SETTABLE: readonly (readonly [RegExp, string, string])[] = [
     'secure, all or versions such as tlsv1.3',
     'client_tls_protocols server_tls_protocols',
   ],
-  // Kubernetes would expand $(NAME) in a variable.
+  // `$` is forbidden because these values reach the pod in an environment variable, in which Kubernetes would expand $(NAME).
   [/^[^\p{Cc}$]{0,500}$/u, 'one line without $', 'server_reset_query server_check_query'],
 ]
 

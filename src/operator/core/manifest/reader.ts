@@ -91,7 +91,7 @@ export class FieldReader {
     return part
   }
 
-  /** The maps in the list at `key`. Their keys other than `known` count as unread. */
+  /** Returns the maps in the list at `key`. If `known` is given, any other key in them is listed by `unread`. */
   maps(key: string, known?: readonly string[]): readonly JsonObject[] {
     const list = this.list(key) ?? []
     if (!list.every(isObject)) this.complain(key, 'has an entry that is not a map')

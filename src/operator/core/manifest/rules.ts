@@ -8,7 +8,9 @@ import { CLUSTER_NAME, NAME_MAX } from './manifest.ts'
  */
 const STORED_NAME_MAX = 58
 
-/** `words` is a CEL expression for the error. The API server falls back to `message` if it cannot evaluate that. */
+/**
+ * Builds a CEL validation rule. `words` is a CEL expression for the error text. The API server uses `message` if it cannot evaluate that expression.
+ */
 const rule = (holds: string, message: string, more: { fieldPath?: string; words?: string } = {}): JsonObject => ({
   rule: holds,
   message,

@@ -3,7 +3,7 @@ import { test } from 'node:test'
 import { FieldReader } from './reader.ts'
 import { isInWindow, readWindows } from './windows.ts'
 
-test('a window is open on its day from its first to its last minute, also past midnight', () => {
+test('a maintenance window is open from its first to its last minute, even if it begins on one day and ends on the next', () => {
   const windows = readWindows(new FieldReader({ maintenanceWindows: ['Sat:22:00-04:00', '12:00-12:30'] }, 'spec'))
   // 5 January 2019 was a Saturday.
   const isOpen = (moment: string): boolean => isInWindow(windows, Date.parse(`2019-01-${moment}Z`))
@@ -11,7 +11,7 @@ test('a window is open on its day from its first to its last minute, also past m
   for (const moment of ['05T21:59', '06T04:01', '05T03:00', '06T23:00', '08T12:31']) assert(!isOpen(moment), moment)
 })
 
-test('the error for an invalid window quotes it', () => {
+test("the error for an invalid maintenance window quotes the window's text", () => {
   const spec = new FieldReader({ maintenanceWindows: ['25:00-26:00'] }, 'spec')
   readWindows(spec)
   assert.match(spec.problems[0]?.message ?? '', /^has 25:00-26:00: expected/)

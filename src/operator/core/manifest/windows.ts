@@ -10,12 +10,12 @@ export interface Window {
 
 const MINUTE_MS = 60_000
 const DAY_MS = 1440 * MINUTE_MS
-/** The epoch began on a Thursday. */
+/** The list begins with Thursday, the weekday of 1 January 1970, so that a day's index is its offset within the weekly period. */
 const DAYS = ['Thu', 'Fri', 'Sat', 'Sun', 'Mon', 'Tue', 'Wed']
 const TIME = '((?:[01]?[0-9]|2[0-3]):[0-5][0-9])'
 export const WINDOW = new RegExp(`^(?:(${DAYS.join('|')}):)?${TIME}-${TIME}$`)
 
-/** A window includes its last minute, and may go past midnight. */
+/** Reads `maintenanceWindows`. A window includes its last minute, and may go past midnight. */
 export function readWindows(spec: FieldReader, otherwise: readonly string[] = []): readonly Window[] {
   const msOf = (time: string): number => (Number(time.slice(0, -3)) * 60 + Number(time.slice(-2))) * MINUTE_MS
   const own = spec.texts('maintenanceWindows') ?? []

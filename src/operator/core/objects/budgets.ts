@@ -35,7 +35,7 @@ export function budgets(manifest: Manifest, settings: Settings, isEvictable = fa
   ]
 }
 
-/** Tells which of the two budgets of `budgets` selects this pod. */
+/** Tells whether the disruption budget of the leader or that of critical operations selects this pod. */
 export function heldAs(pod: JsonObject, settings: Settings): 'leader' | 'critical' | null {
   const labels = mapAt(pod, 'metadata', 'labels')
   if (selects({ matchLabels: CRITICAL }, labels)) return 'critical'

@@ -36,7 +36,7 @@ const SECURE = made({}).template
 const PLAIN = made({ secureConnections: false }).template
 const OWN = { tls: { secretName: 'own', caFile: 'ca.crt' } }
 
-test('a new cluster gets TLS on its REST API and verifies its servers, and stays so, unless its manifest or the settings say otherwise', () => {
+test('a new cluster gets TLS on its REST API and verifies server certificates unless the manifest or the settings say otherwise, and keeps both if the settings change later', () => {
   assert.equal(made({}).state, 'https verified')
   assert.deepEqual(made({}, { before: SECURE }, { enable_secure_new_clusters: false }).template, SECURE)
   assert.equal(made({}, {}, { enable_secure_new_clusters: false }).state, 'http unverified')
@@ -66,7 +66,7 @@ test('the pods of the first release keep plain HTTP, and secureConnections turns
   assert.deepEqual(decided({ secureConnections: true }), [true, true])
 })
 
-test("no server is verified while a member's certificate is not the one that the manifest asks for", () => {
+test("verification of server certificates stays off while a member's certificate is not the one that the manifest asks for", () => {
   const spilo = { spec: { containers: [{ name: 'postgres', env: [] }] } }
   assert.equal(made({}, { before: spilo }).state, 'http unverified')
   assert.equal(made({ secureConnections: true }, { before: spilo }).state, 'https unverified')
@@ -78,7 +78,7 @@ test("no server is verified while a member's certificate is not the one that the
   assert.equal(made({}, { before: byParameter }).state, 'https unverified')
 })
 
-test('verification stays off where it could stop replication, and the status says so if secureConnections has asked for it', () => {
+test('verification of server certificates stays off where it could stop replication, and the status says so if secureConnections has asked for it', () => {
   for (const spec of [
     OWN,
     { standby: { standby_host: 'source' } },
@@ -97,7 +97,7 @@ test('the promotion of a standby cluster does not turn verification on, which wo
   assert.equal(made({}, { before: made({ standby: { standby_host: 'source' } }).template }).state, 'https unverified')
 })
 
-test('probes of the REST API follow its scheme, and a manifest that calls it with HTTP keeps HTTP', () => {
+test('probes of the REST API use HTTPS when it has TLS, and the API stays on HTTP if a sidecar in the manifest has an http:// URL for it', () => {
   const livenessProbe = { httpGet: { path: '/liveness', port: 8008 } }
   const sidecars = [{ name: 's', image: 'x', startupProbe: { httpGet: { port: 80 } } }]
   const [postgres, sidecar] = listAt(made({ livenessProbe, sidecars }).template, 'spec', 'containers')
@@ -113,7 +113,7 @@ test('probes of the REST API follow its scheme, and a manifest that calls it wit
   ])
 })
 
-test('Prometheus takes the scheme from an annotation that only pods with TLS have, and a pooler gets no REST key', () => {
+test('the PodMonitor uses HTTPS only for pods whose annotation says that they have TLS, and a pooler mounts only the CA of the REST API, not its key', () => {
   const { manifest, settings, pooler } = made({ monitoring: { podMonitor: true } })
   const [endpoint] = listAt(podMonitor(manifest, settings, true), 'spec', 'podMetricsEndpoints')
   const [rule] = listAt(endpoint, 'relabelings')

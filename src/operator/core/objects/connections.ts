@@ -17,15 +17,15 @@ export interface ConnectionFacts {
 }
 
 /**
- * Decides what the manifest leaves open: a new cluster gets TLS on its REST API and verifies its servers, and an existing one keeps what it has. No
- * client verifies servers while a member's certificate is not yet the one that the manifest asks for.
+ * Chooses the TLS settings that the manifest leaves open. A new cluster gets TLS on its REST API and verifies server certificates, and an existing
+ * one keeps what it has. Verification stays off while a member's certificate is not yet the one that the manifest asks for.
  */
 export function withConnections(manifest: Manifest, settings: Settings, facts: ConnectionFacts): Manifest {
   const { spec } = manifest
   const { before, pods, hadRestTls } = facts
   const asNew = settings.enable_secure_new_clusters && !needsPlainRest(manifest)
   const isSecure = spec.pod.secureConnections ?? (before ? hasRestTls(before) : (hadRestTls ?? asNew))
-  // A former standby cluster stays unverified, because its promotion must not replace the pods.
+  // Verification stays off for a former standby cluster, because turning it on at the promotion would replace the pods.
   const wasStandby = textAt(firstConfiguration(before), 'bootstrap', 'dcs', 'standby_cluster', 'host') !== ''
   const byDefault = isSecure && whyUnverified(spec) === null && (spec.pod.secureConnections === true || !wasStandby)
   const verifiesServers = (spec.pod.verifiesServers ?? byDefault) && !changesCertificate(manifest, pods)

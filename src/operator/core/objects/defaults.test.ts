@@ -26,17 +26,17 @@ test('the pods of a new cluster get no environment variables for Services, and t
   assert.deepEqual(template({}, first), first)
 })
 
-test('a manifest that may use the variables of a Service still gets them', () => {
+test('the pods keep the environment variables for Services if the manifest refers to such a variable or has a sidecar', () => {
   for (const value of ['http://$(MINIO_SERVICE_HOST)', '$(MINIO_SERVICE_PORT_API)', '$(MINIO_PORT_9000_TCP_ADDR)'])
     assert.equal(links(template({ env: [{ name: 'AWS_ENDPOINT', value }] })), undefined)
   assert.equal(links(template(SIDECAR)), undefined)
 })
 
-test('no container of a new cluster reads a system password that the server may not have', () => {
+test("no container of a new cluster reads a password from a system user's own Secret, because the server may not have that password yet", () => {
   assert.doesNotMatch(JSON.stringify(template(SIDECAR)), /credentials\.postgresql/)
 })
 
-test('a pod template with the second generation of defaults stays as it is until the manifest asks for the newest generation', () => {
+test("a pod template that was made with version 2 of the operator's defaults stays as it is until the manifest asks for the newest version", () => {
   const second = template(generation('2'))
   assert.equal(links(second), undefined)
   assert.doesNotMatch(JSON.stringify(second), /shop\.applied/)
@@ -48,7 +48,7 @@ const SITE = /"name":"PATRONI_SITE","valueFrom":[^}]*"spec.nodeName"/
 const crossSite = (mode: string): JsonObject => ({ patroni: { dynamicConfig: { synchronous_cross_site: mode } } })
 const REMOTE = crossSite('prefer_remote')
 
-test("a member's node becomes its site only if the manifest prefers a remote standby and names no site", () => {
+test("PATRONI_SITE is set to the pod's node only if the manifest has synchronous_cross_site: prefer_remote and does not set that variable itself", () => {
   assert.match(JSON.stringify(template(REMOTE)), SITE)
   assert.match(JSON.stringify(template(REMOTE, template({}))), SITE)
   const others = ['any', 'local_only', 'remote_only', 'prefer_local', 'balanced'].map(crossSite)
@@ -57,7 +57,7 @@ test("a member's node becomes its site only if the manifest prefers a remote sta
     assert.doesNotMatch(JSON.stringify(template(spec)), SITE)
 })
 
-test('pods with older defaults get no site, in spite of prefer_remote, until the manifest asks for the newest defaults', () => {
+test("pods made with an older version of the operator's defaults get no PATRONI_SITE under prefer_remote until the manifest asks for the newest version", () => {
   const third = template({ ...REMOTE, ...generation('3') })
   assert.doesNotMatch(JSON.stringify(third), SITE)
   assert.equal(links(third), false)
@@ -65,13 +65,13 @@ test('pods with older defaults get no site, in spite of prefer_remote, until the
   assert.match(JSON.stringify(template({ ...REMOTE, ...generation('4') }, third)), SITE)
 })
 
-test('with prefer_remote, pods with older defaults get their site along with a new image, unless the manifest pins those defaults', () => {
+test("under prefer_remote, pods made with an older version of the operator's defaults get PATRONI_SITE with a new image, unless the manifest pins that version", () => {
   const third = template({ ...REMOTE, ...generation('3') })
   assert.match(JSON.stringify(template({ ...REMOTE, dockerImage: 'next' }, third)), SITE)
   assert.doesNotMatch(JSON.stringify(template({ ...REMOTE, ...generation('3'), dockerImage: 'next' }, third)), SITE)
 })
 
-test('the operator adds no preference for sites to a new cluster', () => {
+test('the operator does not set synchronous_cross_site for a new cluster whose manifest lacks it', () => {
   const spec = { numberOfInstances: 3, postgresql: { version: '17' }, volume: { size: '1Gi' } }
   const read = parseManifest({ metadata: { name: 'shop' }, spec })
   assert.ok(read.kind === 'manifest')

@@ -44,7 +44,7 @@ function keepsNothing(settings: Settings): boolean {
   return settings.enable_secrets_deletion && settings.enable_persistent_volume_claim_deletion
 }
 
-/** The object's own labels and annotations win. */
+/** Adds the metadata that an object inherits from the manifest. The object's own labels and annotations take precedence. */
 export function withInheritance(object: JsonObject, manifest: Manifest, settings: Settings): JsonObject {
   const added = inheritedMetadata(manifest, settings, textAt(object, 'kind'))
   const own = mapAt(object, 'metadata')
@@ -54,7 +54,7 @@ export function withInheritance(object: JsonObject, manifest: Manifest, settings
   return { ...object, metadata: { ...added, ...own, ...Object.fromEntries(merged) } }
 }
 
-/** The patterns `downscaler/*` and `downscaler/.*` both match all keys with that prefix. */
+/** Picks the manifest's annotations that `downscaler_annotations` names. `downscaler/*` and `downscaler/.*` both match all keys with that prefix. */
 function forDownscaler({ annotations }: Manifest, settings: Settings): JsonObject {
   const matches = (key: string, pattern: string): boolean =>
     pattern.endsWith('*') ? key.startsWith(pattern.replace(/\.?\*$/, '')) : key === pattern

@@ -32,12 +32,12 @@ test("local parameters such as shared_buffers go into each member's file, and al
   assert.deepEqual((dcs as JsonObject)['postgresql'], { parameters: { work_mem: '8MB' } })
 })
 
-test('a new cluster warms its standbys and rebuilds its replicas', () => {
+test('a new cluster has warm_standbys and rebuild_replicas switched on', () => {
   const { dcs } = applianceConfiguration(manifest({}), DEFAULT_SETTINGS)['bootstrap'] as { dcs: JsonObject }
   assert.deepEqual([dcs['warm_standbys'], dcs['rebuild_replicas']], [true, true])
 })
 
-test('spec.env cannot override the variables that join the pods into a cluster', () => {
+test('spec.env cannot override a variable such as SCOPE, by which the pods find their cluster', () => {
   const env = [
     { name: 'scope', value: 'other' },
     { name: 'TZ', value: 'UTC' },
@@ -90,7 +90,7 @@ test('Argo CD may neither prune nor delete an object that has inherited a label,
   assert.equal(annotationsWith(''), undefined)
 })
 
-test('a restart of the cluster leaves its pooler alone', () => {
+test("the pod annotation that requests a restart of the cluster does not change the pooler's objects", () => {
   const pooler = (podAnnotations: JsonObject) =>
     poolerObjects(manifest({ connectionPooler: {}, podAnnotations }), DEFAULT_SETTINGS, 'primary')
   assert.deepEqual(pooler({ [RESTARTED_AT]: 'now' }), pooler({}))

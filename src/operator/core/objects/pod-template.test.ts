@@ -38,7 +38,7 @@ function made(
   return { manifest, settings, set, template, pod, containers: listAt(pod, 'containers') }
 }
 
-test('the pods of a cluster of the first release are not replaced', () => {
+test("the pod templates that the operator's first release has written stay unchanged, so an upgrade of the operator replaces no pod", () => {
   const stored = mapAt(parseJson(readFileSync('test/operator/first-release-pods.json', 'utf8')))
   const [object, before] = [mapAt(stored, 'object'), mapAt(stored, 'members')]
   const { manifest, settings, template } = made(
@@ -67,7 +67,7 @@ test('a new cluster keeps its template from one reconcile to the next', () => {
   assert.deepEqual(made(spec, {}, { before: template }).template, template)
 })
 
-test('a default limit is raised to the request, and a limit of 0 means no limit', () => {
+test("a default memory limit below the manifest's request is raised to that request, and a limit of 0 means no limit", () => {
   const resources = (given: JsonObject): unknown =>
     valueAt(
       made({ resources: given }, { default_memory_limit: '500Mi', min_memory_limit: '250Mi' }).containers[0],
@@ -129,7 +129,7 @@ test('node_readiness_label_merge makes the readiness label an alternative to the
   assert.deepEqual(Object.keys(mapAt(pod, 'affinity', 'podAntiAffinity')), [REQUIRED])
 })
 
-test('annotations reach the StatefulSet, and a load balancer has its DNS name and role', () => {
+test('the StatefulSet inherits the annotations that the settings name, and a load balancer gets its DNS annotation and its role label', () => {
   const given = { inherited_annotations: 'owner', downscaler_annotations: 'downscaler/*', db_hosted_zone: 'db.example' }
   const wanted = { owner: 'x', 'downscaler/uptime': 'y' }
   const { manifest, settings, set } = made(
@@ -147,7 +147,7 @@ test('annotations reach the StatefulSet, and a load balancer has its DNS name an
   assert.equal(textAt(metadata, 'labels', 'spilo-role'), 'replica')
 })
 
-test('cloud identity and capabilities reach the service account and the container', () => {
+test('the settings for a cloud identity annotate the service account, and those for an extra Secret and capabilities reach the container', () => {
   const { manifest, settings, containers } = made(
     {},
     {
@@ -165,7 +165,7 @@ test('cloud identity and capabilities reach the service account and the containe
   assert.deepEqual(valueAt(containers[0], 'securityContext', 'capabilities', 'add'), ['SYS_NICE'])
 })
 
-test('the exporter gets neither the superuser nor the data, and the PodMonitor names ports that exist', () => {
+test("the exporter gets neither the superuser's password nor the data volume, and the PodMonitor names ports that exist", () => {
   const { manifest, settings, containers } = made(
     { monitoring: { exporter: true, podMonitor: true } },
     { postgres_exporter_image: 'e' },
@@ -181,7 +181,7 @@ test('the exporter gets neither the superuser nor the data, and the PodMonitor n
   )
 })
 
-test('the NetworkPolicy leaves PostgreSQL open, and the REST API to the operator and the listed namespaces', () => {
+test("the NetworkPolicy opens PostgreSQL's port to all clients, and the REST API only to the cluster's own pods and to the operator's and the listed namespaces", () => {
   const { manifest, settings } = made(
     {},
     { enable_network_policy: true, operator_namespace: 'ops', network_policy_namespaces: 'metrics' },
@@ -199,7 +199,7 @@ test('pg_hba rules without a local line still let the agent log in', () => {
   )
 })
 
-test('with a lazy image update, pods stay only while nothing but their images has changed', () => {
+test('with a lazy image update, old pods are not replaced if the new template differs from theirs only in its images', () => {
   const digest = (spec: JsonObject): string => JSON.stringify(withoutImages(made(spec).template))
   const annotations = { [IMAGE_REVISIONS]: JSON.stringify({ digest: digest({}), revisions: ['first'] }) }
   const set = { metadata: { annotations }, status: { updateRevision: 'second' } }

@@ -22,7 +22,10 @@ export function podSecurity(
   }
 }
 
-/** @param user with a user ID other than the default, the root file system is writable, because earlier images add that user to /etc/passwd */
+/**
+ * Builds a container's security context. The root file system is read-only, except with another user ID than the default, because earlier images add
+ * such a user to /etc/passwd.
+ */
 export function containerSecurity(user: number | null, capabilities: readonly string[] = []): JsonObject {
   return {
     allowPrivilegeEscalation: false,

@@ -234,7 +234,7 @@ function additions(manifest: Manifest, settings: Settings): Additions {
   }
 }
 
-/** At the same path, the container's own mount wins. */
+/** Merges the given mounts with the container's own. At the same path, the container's own mount wins. */
 function withOwnMounts(given: readonly Json[], container: JsonObject): readonly Json[] {
   const mounts = [...given, ...listAt(container, 'volumeMounts')]
   return [...new Map(mounts.map((mount) => [textAt(mount, 'mountPath'), mount])).values()]

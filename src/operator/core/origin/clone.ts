@@ -7,9 +7,9 @@ import { type Variables, withoutAddress } from './place.ts'
 export type CloneSpec =
   /** A copy of a running cluster. */
   | { readonly kind: 'server'; readonly cluster: string }
-  /** `given` has what the manifest itself says about the source's repository. */
+  /** A restore from a cluster's backup repository. `given` has the repository variables that `spec.clone` itself sets. */
   | { readonly kind: 'archive'; readonly cluster: string; readonly target: Variables; readonly given: Variables }
-  /** `target` has the image's variable for the recovery target. Without one, recovery stops at the end of the backup. */
+  /** A restore of a Backup. `target` has the image's variable for the recovery target. Without one, recovery stops at the end of the backup. */
   | { readonly kind: 'backup'; readonly backup: string; readonly target: Variables }
 
 /**

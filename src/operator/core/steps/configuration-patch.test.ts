@@ -4,13 +4,13 @@ import { configurationPatch, managedPaths } from './configuration-patch.ts'
 
 const wanted = { ttl: 30, postgresql: { parameters: { work_mem: '8MB', max_connections: '200' } } }
 
-test('only what differs is changed, whether a number is written as text or not', () => {
+test('the patch contains only the values that differ, and a number equals the same number written as text', () => {
   const current = { ttl: 20, loop_wait: 5, postgresql: { parameters: { work_mem: '8MB', max_connections: 200 } } }
   assert.deepEqual(configurationPatch(current, wanted, []), { ttl: 30 })
   assert.equal(configurationPatch({ ...current, ttl: 30 }, wanted, []), null)
 })
 
-test('a parameter that leaves the manifest leaves the configuration', () => {
+test('a parameter that is removed from the manifest is removed from the dynamic configuration', () => {
   const managed = managedPaths(wanted)
   const current = { ...wanted, pause: false }
   const shorter = { ttl: 30, postgresql: { parameters: { work_mem: '8MB' } } }
@@ -29,7 +29,7 @@ test('a value that the manifest never had stays in the configuration', () => {
   assert.equal(configurationPatch(current, wanted, managedPaths(wanted)), null)
 })
 
-test('a slot is added and removed as a whole, with or without values', () => {
+test('a replication slot of the manifest is added to and removed from the dynamic configuration even if it has no fields, and other slots stay', () => {
   const both = { slots: { cdc: { type: 'logical', database: 'shop' }, bare: {} } }
   const current = { slots: { ...both.slots, foreign: {} } }
   const managed = managedPaths(both)

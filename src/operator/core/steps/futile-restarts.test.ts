@@ -20,7 +20,7 @@ function run(waiting: readonly WaitingMember[], stored: readonly RestartRecord[]
   return { ...verdict, restarted }
 }
 
-test('a restart of the leader that changes nothing is not repeated until the manifest changes', () => {
+test('a restart of the leader that leaves the changed parameter pending is not repeated until the manifest changes', () => {
   const { restarted, failure, records } = run([leader, replica])
   assert.deepEqual(restarted, ['db-0'])
   assert.match(failure ?? '', /source runs with max_connections 200/)
@@ -28,6 +28,6 @@ test('a restart of the leader that changes nothing is not repeated until the man
   assert.deepEqual(run([leader, replica], records, 2).restarted, ['db-0'])
 })
 
-test('a replica gets a second attempt', () => {
+test('a replica whose restart leaves the changed parameter pending is restarted once more, and then no more', () => {
   assert.deepEqual(run([replica]).restarted, ['db-1', 'db-1'])
 })

@@ -3,10 +3,13 @@ import { isObserved, listAt, textAt, valueAt } from '../fields.ts'
 import { podTrouble } from './pod-trouble.ts'
 import type { Wait } from './rollout.ts'
 
-/** A kubelet needs some seconds to report that it has killed a pod. */
+/** A terminating pod is overdue this long after its grace period, because a kubelet needs some seconds to report that it has killed the pod. */
 const AFTER_GRACE_MS = 60_000
 
-/** The old pods stay ready until new ones are, so the number of ready pods does not show a rolling update that is stuck. */
+/**
+ * Whether a rolling update of the Deployment is under way. The number of ready pods would not tell, because the old pods stay ready until new ones
+ * are.
+ */
 export function isRolling(deployment: JsonObject): boolean {
   const count = (...path: readonly string[]): number => Number(valueAt(deployment, ...path) ?? 0)
   return !isObserved(deployment) || count('status', 'replicas') > count('status', 'updatedReplicas')

@@ -19,7 +19,7 @@ test('the leader restarts first if a limit such as max_connections is lowered, w
   assert.equal(nextRestart([waiting('b', false, '100'), waiting('a', true, '100')])?.name, 'a')
 })
 
-test('replicas try all other changes before the leader restarts for a lowered limit', () => {
+test('if a limit is lowered together with another parameter, the replicas first restart for the other parameter, and then the leader restarts', () => {
   const both = (name: string, isLeader: boolean): WaitingMember => ({
     name,
     isLeader,

@@ -5,7 +5,7 @@ import { textAt, valueAt } from '../fields.ts'
 export const SWITCHOVER_REQUEST = 'operator.matriarch/switchover'
 export const SWITCHOVER_ANSWER = 'operator.matriarch/switchover-answer'
 
-/** The request also names the old leader, so that one which is read late or twice moves no other leader. */
+/** The request also names the old leader (`from`), so that a request which is read late or twice does not switch over from a later leader. */
 export interface SwitchoverRequest {
   readonly from: string
   readonly to: string

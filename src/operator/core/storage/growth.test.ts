@@ -58,7 +58,7 @@ for (const [title, given, measured, size, warning] of CASES)
     assert.match(verdict.warnings.join(), warning)
   })
 
-test('a grown size stays after maxSize is removed, but an unfulfilled request does not', () => {
+test('after maxSize is removed, a volume that has grown keeps its larger size, and an expansion that was only requested is dropped', () => {
   const fixed = { ...SPEC, maxSize: null }
   assert.equal(sizeInForce(fixed, [claim('15Gi', '15Gi', { isGrown: true })]), '15Gi')
   assert.equal(sizeInForce(fixed, [claim('15Gi', '10Gi', { isGrown: true })]), '10Gi')

@@ -6,16 +6,17 @@ import type { ClaimSpec } from './spec.ts'
 const MI = 2 ** 20
 /** An agent moves its WAL only if this much stays free. */
 const HEADROOM_BYTES = 64 * MI
-/** This factor leaves room for the file system's own blocks. */
+/** The volume must be at least this many times as large as the WAL and the headroom, which leaves room for the file system's own blocks. */
 const LEAST = 1.1
-/** This factor leaves enough room that the volume does not have to grow again at once. */
+/** A volume that has to be enlarged for the WAL gets this multiple of the needed space, so that it does not have to grow again at once. */
 const AMPLE = 1.5
 
 export type WalMoveVerdict = { readonly size: string } | { readonly refusal: string }
 
 /**
+ * Decides whether the new WAL volume is large enough, or can be made so.
  * @param walBytes the most WAL that any member has
- * @returns the size of the first claims, or a refusal
+ * @returns the size with which the WAL claims are created, or a refusal
  */
 export function judgeWalMove({ size, maxSize }: ClaimSpec, walBytes: number): WalMoveVerdict {
   const needed = walBytes + HEADROOM_BYTES

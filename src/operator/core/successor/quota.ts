@@ -6,7 +6,7 @@ import { amountOf } from '../manifest/quantity.ts'
 
 /** The API has no code for this refusal. Its text lists the exceeded resources of the first quota that refuses. */
 const EXCEEDED = /exceeded quota: [^,]+, requested: (\S+), used: (\S+), limited: (\S+)/
-/** Sums of millicores are not exact in floating point. */
+/** The tolerance for comparing amounts, because sums of millicores are not exact in floating point. */
 const ROUNDING = 1e-6
 
 export const isAboutQuota = (refusal: string): boolean => refusal.includes('exceeded quota')

@@ -15,7 +15,7 @@ function refusal(resource: string, requested: string, used: string, limited: str
   return `pods "x" is forbidden: exceeded quota: q, requested: ${resource}=${requested}, used: ${resource}=${used}, limited: ${resource}=${limited}`
 }
 
-test('a quota refuses a change only if the new pods do not fit after the old pods have gone', () => {
+test('a change counts as exceeding a ResourceQuota only if the new pods would not fit after the old pods have gone', () => {
   const three = [GIGABYTE, GIGABYTE, GIGABYTE]
   for (const [text, successors, old, expected] of [
     [refusal('limits.memory', '1536Mi', '3Gi', '3Gi'), 3, three, true],
@@ -42,7 +42,7 @@ test('a pod uses as much quota as its containers together, or as its largest ini
   assert.deepEqual([share(init('1')), share(init('5')), share(sidecar), share(sidecar, init('5'))], [2, 5, 3, 6])
 })
 
-test('a pod needs each Secret, ConfigMap and claim that is not optional, with the keys that it names', () => {
+test('each Secret, ConfigMap, claim or key that a pod template requires is reported if it is missing, and optional ones are not', () => {
   const env = [{ valueFrom: { secretKeyRef: { name: 's', key: 'a' } } }, { name: 'PLAIN', value: 'x' }]
   const envFrom = [{ configMapRef: { name: 'c' } }, { secretRef: { name: 'maybe', optional: true } }]
   const volumes = [
@@ -69,7 +69,7 @@ const PLAN = {
   claims: ['pgdata-db-0'],
 }
 
-test("the first trial pod requests only the added resources on the member's node, and the second the full resources on any node", () => {
+test("a trial pod, which tests the scheduling of a larger member, requests only the added resources on the member's node, or the full resources on any node", () => {
   const requests = (spec: JsonObject): unknown => valueAt(listAt(spec, 'containers')[0], 'resources', 'requests')
   const [here, elsewhere] = [trialSpecs('here', PLAN), trialSpecs('elsewhere', PLAN)]
   assert.deepEqual(here.map(requests), [{ cpu: '0m', memory: String(2 * 2 ** 30) }])
@@ -83,12 +83,12 @@ test("the first trial pod requests only the added resources on the member's node
   assert.doesNotMatch(JSON.stringify(elsewhere), /n1|volumeMounts/)
 })
 
-test('the defaults that Kubernetes adds to a stored template are no reason for a trial pod', () => {
+test("a template that differs from the stored one only by Kubernetes' defaults and number formats needs no trial pod to test its scheduling", () => {
   const stored = sized({ requests: { cpu: '500m' } }, { schedulerName: 'default-scheduler' })
   assert.deepEqual(trialSubject(sized({ requests: { cpu: '0.5' } })), trialSubject(stored))
 })
 
-test("a trial pod holds a change back only for a reason that would also stop the member's new pod", () => {
+test("a pod that tries out the new template holds the change back only if it fails for a reason that would also stop the member's new pod", () => {
   const metadata = { creationTimestamp: '1970-01-01T00:00:00Z' }
   const unplaced = (message: string): JsonObject => ({
     metadata,

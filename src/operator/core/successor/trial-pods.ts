@@ -61,8 +61,8 @@ export interface TrialPlan {
   /** The first trial pod goes to this node, on which a member runs. */
   readonly node: string
   /**
-   * The claims of the member if the cluster has only one, because they may tie it to a node or a zone. A larger cluster passes none, because it can
-   * move a member by giving up that member's volume.
+   * In a cluster with a single member, these are that member's claims, because they may tie it to a node or a zone. For a larger cluster the list is
+   * empty, because a member can move to another node by giving up its volume.
    */
   readonly claims: readonly string[]
 }

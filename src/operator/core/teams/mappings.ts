@@ -8,7 +8,7 @@ export const POSTGRES_TEAM = { apiVersion: API_VERSION, kind: 'PostgresTeam' } a
 
 const FIELDS = ['additionalTeams', 'additionalSuperuserTeams', 'additionalMembers'] as const
 
-/** Merges all `PostgresTeam` objects. Each field maps a team to names. */
+/** The merged content of all `PostgresTeam` objects. Each field maps a team to the names of further teams or members. */
 export type TeamMappings = Readonly<Record<(typeof FIELDS)[number], ReadonlyMap<string, readonly string[]>>>
 
 export function teamMappings(objects: readonly JsonObject[]): TeamMappings {

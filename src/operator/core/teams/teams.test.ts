@@ -15,7 +15,7 @@ const MAPPINGS = teamMappings([
   { spec: { additionalTeams: { a: ['c'], other: ['x'] }, additionalSuperuserTeams: { a: ['dba'], dba: ['oncall'] } } },
 ])
 
-test('the mappings of all PostgresTeam objects add up and are transitive, even with a cycle, and superuser teams need their setting', () => {
+test('the mappings of all PostgresTeam objects add up and are transitive, even with a cycle, and they grant superuser only if a setting allows that', () => {
   const teams = (given: JsonObject, owner = 'a'): string =>
     teamsOf(owner, MAPPINGS, settingsOf(given))
       .map(({ name, isSuperuser }) => (isSuperuser ? name.toUpperCase() : name))
@@ -26,7 +26,7 @@ test('the mappings of all PostgresTeam objects add up and are transitive, even w
   assert.equal(teams({ enable_team_superuser: true, postgres_superuser_teams: 'dba' }, ''), 'DBA')
 })
 
-test('a 404 of the Teams API is harmless only for a mapped team, and only if the API knows another team', () => {
+test('a 404 of the Teams API makes the member list incomplete, unless a PostgresTeam maps that team to others and the API knows at least one team', () => {
   const teams = teamsOf('a', MAPPINGS, settingsOf({}))
   const gaps = (absent: readonly string[]): readonly string[] => {
     const answer = (name: string): TeamAnswer =>
@@ -99,7 +99,7 @@ test('a former team member loses the login even if the role cannot be renamed, b
   )
 })
 
-test("a role that Zalando's operator has renamed returns with the rights of its present team", () => {
+test("when a former team member returns, the role that Zalando's operator has renamed gets its name and login back, with the rights of the present team", () => {
   const renamed = { canLogIn: false, isSuperuser: true, groups: ['zalandos'] }
   assert.equal(
     plan({ ann: false }, { ann_deleted: renamed }, { team_admin_role: '' }).sql,
@@ -125,7 +125,7 @@ test("Zalando's settings for teams are read, and change no pod until a login mod
   assert.match(parseSettings({ oauth_validator_library: 'a,b' }).problems[0]?.message ?? '', /expected one library/)
 })
 
-test('a manifest with its own pg_hba needs its own rule for team logins', () => {
+test('if the manifest has its own pg_hba without a rule for the method pam, the operator reports that team members cannot log in', () => {
   const settings = settingsOf({ pam_module: 'pam_oauth2.so' })
   const why = (rule: string): string | null => {
     const spec = {

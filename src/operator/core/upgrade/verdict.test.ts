@@ -81,7 +81,7 @@ test("an upgrade is finished, which rules out a rollback, only with the user's c
     assert.equal(outcome({ ...done, ...lack }), 'under way')
 })
 
-test('during an upgrade no pod is removed, and the leader is not moved while it converts its data', () => {
+test('during an upgrade the cluster can be stopped or scaled up but not scaled down, and no switchover is made while the leader converts its data', () => {
   assert.deepEqual(
     [0, 2, 4].map((to) => mayGoOn({ kind: 'scale', to }, at('upgraded'), 3)),
     [true, false, true],
