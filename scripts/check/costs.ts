@@ -71,7 +71,7 @@ const COSTS: readonly (readonly [patterns: readonly string[], Partial<Cost>])[] 
     { seconds: 13, cpus: 0.25 },
   ],
   // They take about ten seconds. In the order of their names, the last of them would end the run alone.
-  [['sim:**/store/dcs', 'unit:**/lease-guard', 'unit:**/restore-command/wrapper'], { seconds: 10 }],
+  [['unit:**/lease-guard', 'unit:**/restore-command/wrapper'], { seconds: 10 }],
   [['static:test/**', 'unit:**', ...SHORT_SIMULATIONS.map((file) => `sim:${file}`)], { seconds: 2, cpus: 0.5 }],
   [['tools:**'], { seconds: 2, cpus: 0.65 }],
   [['static:*', 'sim:**', 'model:**', 'interruptions:**'], { seconds: 20, cpus: COMPUTING }],

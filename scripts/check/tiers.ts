@@ -33,7 +33,7 @@ const NEWER_HOSTS: readonly Need[] = [...MACHINE, 'root', 'Debian 13 hosts', 'pa
 const ONLY_WITH_TOOLS = ['src/agent/init/init', 'src/ctl/completion']
 
 /** They interrupt a change at each of its steps and judge every outcome, which is too slow for the default tier. */
-const INTERRUPTIONS = ['src/agent/interrupted-data-changes']
+const INTERRUPTIONS = ['src/agent/interrupted-data-changes', 'src/ctl/hosts/certificates']
 
 /** Some of their cases need root or another program. They skip those in the default tier, and run again with `--servers`. */
 export const WITH_TOOLS = [
@@ -64,7 +64,8 @@ export const SHORT_SIMULATIONS = [
   'test/simulation/pg/**',
   'test/simulation/raft/linearizable',
   'test/simulation/regressions/deadlines',
-  'test/simulation/store/*',
+  'test/simulation/store/namesakes',
+  'test/simulation/store/tree',
 ]
 
 export const TABLE: readonly Row[] = [
