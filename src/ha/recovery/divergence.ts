@@ -16,6 +16,7 @@ export const NO_DIVERGENCE: Divergence = {
   judged: null,
   ...NOTHING_FOUND,
   startCheckedAt: LONG_AGO,
+  restartedFor: null,
   ...NOTHING_TO_REPAIR,
 }
 
@@ -88,6 +89,10 @@ export function noteCleared(memory: Known, clearedFor: Term | null, obstacle: st
 
 export function noteStartChecked(memory: Known, startCheckedAt: Instant): void {
   change(memory, { startCheckedAt })
+}
+
+export function noteRestartFor(memory: Known, restartedFor: Divergence['restartedFor']): void {
+  change(memory, { restartedFor })
 }
 
 export function noteJudged(memory: Known, judged: Divergence['judged']): void {

@@ -125,3 +125,54 @@ test('an earlier result of divergence does not justify a rewind once the same le
   assert.equal((await s.cycle()).rule, 'start-secondary')
   assert.ok(!s.did('rewind'))
 })
+
+interface AtFork {
+  /** Where the cluster left timeline 1. The standby has replayed up to 1000. */
+  readonly fork?: number
+  readonly received?: number
+  /** Where timeline 2 begins according to a history file that the standby has fetched. */
+  readonly target?: number
+  readonly streams?: boolean
+  readonly pause?: boolean
+}
+
+/** How often a standby on timeline 1 is restarted under a leader whose timeline 3 has left timeline 2 out. */
+async function restartsAtFork({
+  fork = 1000,
+  received = 1000,
+  target,
+  streams = false,
+  pause = false,
+}: AtFork): Promise<number> {
+  const s = new Scene().config({ pause }).leader('b').member('b', { role: 'primary', timeline: 3 })
+  s.keys.set('history', `[[1,${target ?? 9000},"promotion"],[2,${fork},"promotion"]]`)
+  const leftAt = (at: number) => [{ timeline: timeline(1), switchpoint: lsn(at), reason: 'promotion' }]
+  Object.assign(s.server, { streams, lsn: 1000 })
+  s.server.rewindSource = { kind: 'primary', timeline: timeline(3), lsn: lsn(9000), history: leftAt(5000) }
+  const { sql, dataDirectory } = s.ha
+  const look = sql.observe.bind(sql)
+  Object.assign(sql, {
+    observe: async (signal: AbortSignal) => {
+      const seen = await look(signal)
+      return seen.kind === 'observed'
+        ? { ...seen, observation: { ...seen.observation, receivedLsn: lsn(received) } }
+        : seen
+    },
+  })
+  Object.assign(dataDirectory, {
+    timelineHistory: async (id: number) => (id === 2 && target ? { switches: leftAt(target), modifiedAt: '' } : null),
+  })
+  for (let i = 0; i < 6; i++) await s.cycle()
+  return s.calls.filter((call) => call === 'start following b as replica').length
+}
+
+test('a standby that is stuck at the fork because of an abandoned timeline is restarted, once', async () => {
+  assert.equal(await restartsAtFork({ received: 8192 }), 1)
+  assert.equal(await restartsAtFork({ target: 9000 }), 1)
+  assert.equal(await restartsAtFork({}), 0, 'nothing shows that a restart would help')
+  assert.equal(await restartsAtFork({ target: 1000, fork: 2000 }), 0, 'the leader came by timeline 2')
+  assert.equal(await restartsAtFork({ received: 8192, fork: 2000 }), 0, 'it still replays')
+  assert.equal(await restartsAtFork({ received: 8192, fork: 900 }), 0, 'it has diverged')
+  assert.equal(await restartsAtFork({ received: 8192, streams: true }), 0)
+  assert.equal(await restartsAtFork({ received: 8192, pause: true }), 0)
+})

@@ -1,4 +1,5 @@
 import { isStarting } from '../../cluster/instance.ts'
+import { clusterTimeline } from '../../cluster/keys/history.ts'
 import { isNofailover } from '../../cluster/keys/tags.ts'
 import { isLocked, leaderMember, lockOwner } from '../../cluster/keys/view.ts'
 import { longAction } from '../../cluster/reports/long-action.ts'
@@ -12,7 +13,8 @@ import type { Facts } from '../situation/situation.ts'
 import { isSyncActive } from '../sync/active.ts'
 import { chooseUpstream, divergenceSource } from '../upstream.ts'
 import { type Cycle, holdsLock } from '../world.ts'
-import { endClearance } from './divergence.ts'
+import { isStuckAtFork } from './abandoned-target.ts'
+import { endClearance, noteRestartFor } from './divergence.ts'
 import { type HistoryFacts, signsOfDivergence, whyKeepConnection } from './follow-plan.ts'
 import { type RepairScope, repairDivergence } from './repair.ts'
 import { startsOnAnotherTimeline } from './starting-standby.ts'
@@ -50,13 +52,19 @@ export async function follow(c: Follower, following: CycleResult, isBehindRemote
   const repair = await repairDivergence(c, signsOfDivergence({ ...history, isTurning: change !== 'none' }))
   if (repair) return repair
   const role = upstream?.kind === 'remote' && holdsLock(c) ? 'standby_leader' : 'replica'
+  const isStuck = change === 'none' && upstream?.kind === 'member' && (await isStuckAtFork(c))
+  if (isStuck) {
+    c.log.warning("Restarting PostgreSQL: it has replayed up to the leader's fork, and does not switch timelines")
+    noteRestartFor(c.memory, clusterTimeline(c.view.history))
+  }
+  const mustRestart = change === 'restart' || isStuck
   const connect = async (signal: AbortSignal): Promise<boolean> =>
-    (await c.lifecycle.follow({ upstream, role, timeoutMs: null, reload: change !== 'restart' }, signal)) !== 'failed'
+    (await c.lifecycle.follow({ upstream, role, timeoutMs: null, reload: !mustRestart }, signal)) !== 'failed'
   const mustWake = isAsleep(c, upstream, history.isStreaming)
-  if (change === 'reload' || (change === 'none' && mustWake)) await connect(c.signal)
+  if (!mustRestart && (change === 'reload' || mustWake)) await connect(c.signal)
   // The last comparison says nothing about the WAL that another upstream sends.
   if (change !== 'none') await endClearance(c, divergenceSource(c))
-  if (change === 'restart') return beginOrBusy(c, longAction('restart-to-follow'), following, connect)
+  if (mustRestart) return beginOrBusy(c, longAction('restart-to-follow'), following, connect)
   return kept === 'takes no commits' ? result('old-standby-leader') : following
 }
 

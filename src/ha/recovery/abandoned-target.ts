@@ -1,0 +1,35 @@
+/**
+ * Two cases in which a standby replays up to its leader's fork and then waits for ever, although its data are in the leader's history.
+ * A restart ends both. In both, a server on timeline 1 has fetched the history file of timeline 2, which makes 2 its recovery target, and then
+ * timeline 3 begins before the switchpoint of 2.
+ *
+ * - The promoted server had that target. Its history says that timeline 1 goes on to that switchpoint, so it sends its standbys the empty pages
+ *   after the fork as WAL. A standby then believes that it has received more WAL, fails to read it, and never connects again.
+ * - The standby has that target. PostgreSQL changes a target only to a descendant of it, and timeline 3 is none.
+ */
+import { clusterTimeline, isPassedOver, sharedWalEnd } from '../../cluster/keys/history.ts'
+import { lsn } from '../../cluster/wal/lsn.ts'
+import { timeline } from '../../cluster/wal/timeline.ts'
+import { observation, type ServerScope, streamedTimeline } from '../local-server.ts'
+import type { Cycle } from '../world.ts'
+
+/** Whether this standby has to be restarted to follow its leader. That is tried only once for each timeline of the cluster. */
+export async function isStuckAtFork(
+  c: ServerScope & Pick<Cycle, 'view' | 'settings' | 'dataDirectory'>,
+): Promise<boolean> {
+  const { memory, dataDirectory } = c
+  const { history } = c.view
+  const [own, wanted] = [memory.position.timeline, clusterTimeline(history)]
+  if (c.settings.paused || own === null || wanted <= own + 1 || wanted === memory.divergence.restartedFor) return false
+  const seen = await observation(c)
+  if (!seen?.inRecovery || streamedTimeline(seen) !== null || seen.replayDelayed || seen.replayPaused) return false
+  const fork = seen.replayedLsn
+  if (sharedWalEnd(history, own, lsn(fork + 1)) !== fork) return false
+  if (seen.receivedLsn > fork) return true
+  for (let other = own + 1; other < wanted; other++) {
+    const target = await dataDirectory.timelineHistory(timeline(other))
+    const left = target?.switches.find((line) => line.timeline === own)
+    if (left && (left.switchpoint > fork || isPassedOver(history, other))) return true
+  }
+  return false
+}
