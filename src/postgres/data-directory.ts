@@ -21,7 +21,7 @@ import type { WatchedServer } from './processes/watched-server.ts'
 import { dataDirectoryVersion } from './version.ts'
 import { shutdownPositions } from './wal/shutdown-positions.ts'
 
-/** An old restore script may still write recovery.conf. Data with that file do not count as a primary's either. */
+/** The files that make a server start in recovery. recovery.conf is included because an old restore script may still write it. */
 const RECOVERY_FILES = ['standby.signal', 'recovery.signal', 'recovery.conf'] as const
 
 /** The data directory of this member. */

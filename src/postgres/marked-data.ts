@@ -93,8 +93,9 @@ async function wasStartedByHand(dataDir: string, sinceMs: number): Promise<boole
 }
 
 /**
- * Runs a user's script under a marker. The script's files could be those of any restore, so the marker records the identity of the control file
- * as soon as there is one. The next agent then recognizes the script's remains, and may try again without a leader.
+ * Runs a user's script that creates data, while a marker of unfinished work is on disk. Nothing distinguishes the script's files from those of a
+ * DBA's restore, so the marker records the identity of the control file as soon as there is one. After an interruption the next agent then recognizes
+ * the script's remains, and may try again even without a leader.
  */
 export async function underMarker<T>(
   { clock, config, note }: Pick<Context, 'clock' | 'config' | 'note'>,
@@ -103,7 +104,7 @@ export async function underMarker<T>(
 ): Promise<T> {
   const { dataDir } = config().postgresql
   await note().write(work)
-  // A control file that was there before is that of a database, and not of this work.
+  // A control file that existed before the script ran belongs to an earlier database, so it is not recorded.
   let known = (await controlFile(dataDir))?.identity
   let writing = Promise.resolve()
   const record = async (): Promise<void> => {

@@ -1,16 +1,16 @@
 /**
  * The value of `synchronous_standby_names` for each role and mode.
  *
- * Only the checkpointer starts or ends the waiting of commits (sync-enforcement.ts), and it can be busy for minutes. The agent can end
- * that waiting in its place (configuration/commit-release.ts), but only the checkpointer can start it. So a standby whose first commit may have to
- * wait runs with the placeholder all the time.
+ * A change of that setting makes commits start or stop waiting for standbys only once the checkpointer has read it (sync-enforcement.ts), and the
+ * checkpointer can be busy for minutes. The agent can stop the waiting without the checkpointer (configuration/commit-release.ts), but cannot start
+ * it. So a standby whose first commit after a promotion may have to wait runs with the placeholder all the time.
  */
 import { STRICT_PLACEHOLDER } from '../../cluster/connections/standby-names.ts'
 import { type Role, roleClass } from '../../cluster/instance.ts'
 import { type ClusterSettings, syncMode } from '../../cluster/settings/settings.ts'
 import type { Observation } from '../../ports/postgres-sql.ts'
 
-/** The value that the HA cycle has chosen. `undefined`: it has not chosen yet; `null`: it has chosen none. */
+/** The `synchronous_standby_names` that the HA cycle has chosen. `undefined`: the cycle has not decided yet; `null`: no standby is synchronous. */
 export type ManagedSyncNames = string | null | undefined
 
 export interface SyncNamesFacts {
@@ -30,8 +30,8 @@ export function writtenSyncNames(
   configured: string | null,
 ): string | null {
   const isPrimary = roleClass(role) === 'primary'
-  // A primary waits for its standbys until the cycle has deleted the `sync` key.
-  // A new cluster has the placeholder until it has the lock, also while it recovers from a backup.
+  // After synchronous mode is turned off, a primary keeps waiting for its standbys until the HA cycle has deleted the `sync` key. The first member of
+  // a new cluster has the placeholder until it has the leader lock, also while it recovers from a backup.
   if (syncMode(settings) === 'off')
     return syncNames && (isPrimary || syncNames === STRICT_PLACEHOLDER) ? syncNames : configured
   if (syncNames !== undefined) return syncNames
@@ -53,8 +53,8 @@ export function standbySyncNames({ paused }: ClusterSettings): string {
 }
 
 /**
- * The value that the agent gives the running server through postgresql.conf or the extra file (standby-names-file.ts), without the user's own
- * value.
+ * The `synchronous_standby_names` that the agent gives the running server, through postgresql.conf or the file of standby-names-file.ts. A value that
+ * the user has configured is ignored here.
  */
 export function namesOf(facts: SyncNamesFacts): string {
   return usesStandbyNames(facts) ? standbySyncNames(facts.settings) : (writtenSyncNames(facts, null) ?? '')

@@ -4,7 +4,7 @@ import type { CallbackName, FollowRequest } from '../../ports/postgres.ts'
 export interface TurnFacts {
   readonly isAlive: boolean
   readonly role: Role
-  /** A callback has told the DBA's scripts a role since the agent started. */
+  /** Whether this agent has already fired a callback, and so has told the DBA's scripts the server's role. */
   readonly isRoleKnown: boolean
 }
 
@@ -16,8 +16,8 @@ export interface Turn {
 const SETTLED_ROLES: readonly Role[] = ['primary', 'demoted', 'standby_leader', 'replica']
 
 /**
- * How a server takes up new recovery settings. Each such start, restart or reload has one callback, because a second callback would kill the
- * script of the first.
+ * Decides whether a start, a restart or a reload applies new recovery settings, and which callback fires. Only one fires, because a second callback
+ * would kill the script of the first.
  */
 export function planTurn(server: TurnFacts, wanted: Pick<FollowRequest, 'role' | 'reload'>): Turn {
   const whileRunning = wanted.reload ? 'reload' : 'restart'

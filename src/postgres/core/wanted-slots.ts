@@ -107,8 +107,9 @@ function memberSlots(situation: SlotSituation, errors: string[]): WantedSlot[] {
 }
 
 /**
- * The position to which a member's slot may be advanced, as the leader publishes it. The member's own position counts too if the leader's release
- * is too old to publish member slots, or if the member cascades, because its slot on the leader then does not move.
+ * The LSN to which a member's slot may be advanced. It is the position that the leader publishes for that slot. The member's own WAL position is used
+ * if it is higher and either the leader's release is too old to publish member slots, or the member is a cascading replica, whose slot on the leader
+ * does not move.
  */
 function feedback(slot: string, members: readonly Member[], { view }: SlotSituation): Lsn | null {
   const published = view.status.slots?.[slot] ?? null

@@ -1,9 +1,9 @@
 /*
- * Data are moved aside by renaming each directory on its own disk: `data`, `wal` and a tablespace become `data.failed`,
- * `wal.failed` and so on. No server may run on them.
+ * Data are moved aside by renaming each directory on its own disk: `data`, `wal` and a tablespace become `data.failed`, `wal.failed` and so on. No
+ * server may run on them.
  *
- * Invariant: each step is synced before the next, and throws if it fails. The links say what is left to do, so repeating an
- * interrupted call finishes it.
+ * Invariant: each step is synced before the next, and throws if it fails. The targets of the symbolic links to the WAL and the tablespaces show which
+ * directories are renamed already, so repeating an interrupted call finishes it.
  */
 import { access, constants, mkdir, readdir, readlink, realpath, rename, rm, symlink } from 'node:fs/promises'
 import { dirname, join, resolve } from 'node:path'
@@ -53,8 +53,8 @@ async function mountPoints(): Promise<readonly string[]> {
 }
 
 /**
- * Replaces older data with the same suffix. The data directory is renamed last, so that after an interruption its marker makes the next
- * agent repeat the move.
+ * Moves the data aside, and replaces data that were moved aside earlier with the same suffix. The data directory is renamed last, so that after an
+ * interruption its marker makes the next agent repeat the move.
  */
 export async function moveDataDirectoryAside(dataDir: string, log: Log, suffix = '.failed'): Promise<void> {
   const obstacle = await whyNotMovable(dataDir)
@@ -66,10 +66,13 @@ export async function moveDataDirectoryAside(dataDir: string, log: Log, suffix =
   await renameAside(dataDir, suffix, 'replace')
 }
 
-/** What happens to a directory that already has the new name. With `keep` its existence means that the renaming is done. */
+/** What to do if a directory with the new name exists already: `replace` it, or `keep` it and regard the renaming as done. */
 type Older = 'replace' | 'keep'
 
-/** @param directory where the data of `dataDir` are now */
+/**
+ * Moves the linked WAL directory and tablespaces aside, and points their links at the new names.
+ * @param directory the current location of the data directory `dataDir`
+ */
 export async function moveLinkedPlaces(
   directory: string,
   dataDir: string,

@@ -29,7 +29,7 @@ export async function removeDataDirectory(dataDir: string, log: Log): Promise<vo
   }
 }
 
-/** A mount point, or a directory whose parent the agent may not change, stays as an empty one. */
+/** Removes a file or directory durably. A mount point, or a directory whose parent the agent cannot write to, is only emptied. */
 export async function removeSynced(path: string): Promise<void> {
   if (!(await exists(path))) return
   try {

@@ -10,7 +10,7 @@ export async function syncData({ commands, config }: Pick<Context, 'commands' | 
   const { dataDir, parameters } = config().postgresql
   // A server with `fsync = off` does not survive a power loss anyway.
   if (parseBool(parameters['fsync']) === false) return
-  // The sync cannot be cancelled, because an agent that is stopped now would have to give up finished data.
+  // The sync cannot be cancelled, because the data would then have to be discarded although they are complete.
   const { signal } = new AbortController()
   const result = await commands.tool('initdb', ['--sync-only', dataDir], { signal })
   // A host that only ever holds replicas may have no initdb.

@@ -10,7 +10,7 @@ export interface WalSpan {
   readonly to: Lsn | null
 }
 
-/** Up to where two servers have the same WAL. @returns `null`: their histories are the same */
+/** The LSN up to which two servers have the same WAL. @returns `null`: their timeline histories are the same */
 export function forkPoint(local: Ancestry, leader: Ancestry): Lsn | null {
   const theirs = spansFrom(leader, ZERO_LSN)
   for (const [i, own] of spansFrom(local, ZERO_LSN).entries()) {

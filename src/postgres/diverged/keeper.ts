@@ -111,7 +111,10 @@ export class DivergedWalKeeper {
     return this.#isNew(report) ? { report, files: { ...wal, segments } } : null
   }
 
-  /** A save that failed is tried once more when the data are about to be discarded in another way, such as by a new copy after a rewind. */
+  /**
+   * Whether this divergence has yet to be saved. A failed save is tried again only if the data are now about to be discarded in another way, for
+   * example by a new copy after a rewind.
+   */
   #isNew({ directory, discarded_by: by }: DivergedWal): boolean {
     const isRepeated = this.#lastDone === `${directory} ${by}`
     this.#lastDone = `${directory} ${by}`

@@ -89,7 +89,7 @@ export function runsFrom(wal: LocalWal, start: Lsn): readonly SegmentRun[] {
     const end = span.to ?? Number.POSITIVE_INFINITY
     const within = wal.segments.filter(({ begin }) => begin + wal.segmentBytes > span.from && begin < end)
     const own = within.filter((one) => one.timeline === span.timeline)
-    // A promotion with archiving renames the last segment to `.partial`. The next timeline begins with a copy of it.
+    // A promotion with archiving renames the last segment to `.partial`. The first segment of the next timeline is a copy of it, and is read instead.
     const copy = within.find((one) => spans.slice(i + 1).some((later) => later.timeline === one.timeline))
     const runs: { segments: Segment[]; from: Lsn; to: Lsn }[] = []
     for (const segment of copy && copy.begin !== own.at(-1)?.begin ? [...own, copy] : own) {

@@ -33,7 +33,7 @@ export class CommitTally {
     this.#fork = fork
   }
 
-  /** Records before the fork point only tell the tables of transactions that commit after it. */
+  /** Counts one WAL record. A record before the fork point is used only to learn the tables of a transaction that commits after that point. */
   read(record: WalRecord): void {
     const { resourceManager: manager, lsn, previous, xid, description } = record
     const isDiverged = lsn >= this.#fork

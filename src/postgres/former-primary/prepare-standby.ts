@@ -1,6 +1,7 @@
 /**
- * A former primary gets an upstream only with a correct minimum recovery point (`replay.ts`) and without a suspect file (`leftover-files.ts`).
- * Without an upstream it starts at once where it can, because it may be promoted, and a primary needs neither.
+ * A former primary may stream from another server only if its minimum recovery point is correct (`replay.ts`) and it has no relation file that may be
+ * left over from a crash (`leftover-files.ts`). If it has no upstream, it starts without meeting these conditions where possible, because it may be
+ * promoted, and a primary needs neither.
  *
  * Once it has run as a standby, its control file no longer shows that it was a primary. So a note in the data directory records which of these
  * conditions it has yet to meet.
@@ -16,9 +17,9 @@ import { type PlannedLaunch, type ReplayParts, replayOwnWal } from './replay.ts'
 const NOTE = 'matriarch.former_primary'
 
 interface Findings {
-  /** The minimum recovery point. */
+  /** Whether the minimum recovery point in the control file is correct, not set, or before the end of the WAL. */
   readonly point: 'right' | 'missing' | 'early'
-  /** Paths from the data directory. */
+  /** The relation files that may be left over from a crash, relative to the data directory. */
   readonly suspects: readonly string[]
 }
 
@@ -58,7 +59,7 @@ export async function prepareStandby(
   }
   if (launch.hasUpstream) await dropConflictSlot(path)
   if (point === 'right' && suspects.length === 0 && !(await hasConflictSlot(path))) return forgetFormerPrimary(path)
-  // A full disk must not keep the server from being promoted.
+  // A failure to write the note is only logged, because a full disk must not keep the server from being promoted.
   await writeNote(path, { point, suspects }).catch((error: unknown) => parts.log.warning(errorText(error)))
 }
 

@@ -25,7 +25,7 @@ export interface ReplayParts extends Pick<Context, 'commands' | 'config' | 'cloc
   readonly dataDirectory: LocalDataDirectory
 }
 
-/** The start that the replay precedes. */
+/** The regular start of PostgreSQL that will follow the replay. */
 export interface PlannedLaunch {
   readonly argv: readonly string[]
   readonly env: Readonly<Record<string, string>>
@@ -44,7 +44,7 @@ const ONLY_OWN_WAL = [
   'recovery_min_apply_delay=0',
   'archive_command=',
   'archive_cleanup_command=',
-  // Each retry to get WAL would look like progress of the replay.
+  // The interval is long because each retry to get WAL would look like progress of the replay.
   'wal_retrieve_retry_interval=1d',
   'logging_collector=off',
   'log_destination=stderr',

@@ -25,9 +25,14 @@ export class Launch {
   cancelled = false
   /** The server goes on starting, and the caller waits no longer. */
   isWaitOver = false
-  /** Only an attempt that follows a failed one captures the log. Other starts have no process between the server and its log. */
+  /**
+   * The captured output of the server. It is captured only after a failed attempt, so that normally no relay process stands between the server and
+   * its log.
+   */
   log: StartLog | null = null
-  /** Clients do not wait for the backup copies of the configuration files, which are written into the data directory after the start. */
+  /**
+   * Resolves when the backup copies of the configuration files are written. They are written after the start, so that clients need not wait for them.
+   */
   copying: Promise<void> = Promise.resolve()
   readonly #parts: LaunchParts
   #postmaster: Postmaster | null = null
@@ -50,7 +55,10 @@ export class Launch {
     return !this.#isOver && (running === null || running === this.#postmaster)
   }
 
-  /** Records the postmaster of this start. `on_role_change` fires at once, because a standby may take long to open and its clients must move now. */
+  /**
+   * Records the postmaster of this start. `on_role_change` fires at once, because a server that starts as a standby may take long to open, and the
+   * script must redirect its clients now.
+   */
   runsAs(postmaster: Postmaster | null): void {
     this.#postmaster = postmaster
     if (this.#callback === 'on_role_change') this.announce()

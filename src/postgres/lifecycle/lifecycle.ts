@@ -99,7 +99,10 @@ export class Lifecycle implements ServerLifecycle {
     return launch
   }
 
-  /** A server also starts without this agent's request: by the DBA's hand, under an earlier agent, or after the crash of a backend. */
+  /**
+   * Returns the `Launch` of the running server. One is created if this agent did not request the start: a DBA or an earlier agent may have started
+   * the server, or it may be restarting after the crash of a backend.
+   */
   #currentLaunch(): Launch {
     if (this.#latest?.isCurrent) return this.#latest
     const found = new Launch(this.#parts, 'on_start')
@@ -131,9 +134,10 @@ export class Lifecycle implements ServerLifecycle {
   }
 
   /**
-   * Starts the server again as a primary if the DBA has promoted it during the stop. No check before a stop can rule out a promotion, but the
-   * files of the stopped server are final. Only a pause allows a primary without the lock, so the pause must last until the launch. An unfinished
-   * promotion is not repeated: the DBA's command has not reported success, and the DBA may have turned to another standby.
+   * Starts the server again as a primary if the DBA has promoted it by hand while the agent stopped it. No check before a stop can rule that out, so
+   * the files of the stopped server are checked. Only a pause allows a primary without the leader lock, so the pause must last until the launch. A
+   * promotion that was requested but did not finish is not completed: the DBA's command has not reported success, and the DBA may have turned to
+   * another standby.
    */
   async #reopensPrimary({ forRestart }: StopRequest, signal: AbortSignal): Promise<boolean> {
     const { dataDirectory, settings, log } = this.#parts
@@ -183,7 +187,10 @@ export class Lifecycle implements ServerLifecycle {
     return server.isAlive() && (server.role === 'replica' || server.role === 'standby_leader')
   }
 
-  /** Outside a pause a promotion by hand during the stop is undone, or the server would start as a primary without the lock. */
+  /**
+   * Outside a pause, this restores standby.signal if a promotion by hand removed it during the stop. Otherwise the server would start as a primary
+   * without the leader lock.
+   */
   async #staysStandby({ following }: ServerStart, signal: AbortSignal): Promise<boolean> {
     if (!following || (await this.#parts.dataDirectory.hasRecoverySignal())) return true
     return this.#prepareToFollow(following, signal)

@@ -3,7 +3,7 @@ import type { PendingRestart } from '../../ports/postgres-settings.ts'
 import { CONTROL_FILE_MINIMA } from '../configuration/control-file-minima.ts'
 import type { LifecycleParts } from './start.ts'
 
-/** After a restart of the leader a standby connects again within `wal_retrieve_retry_interval` (5 s). */
+/** The longest wait. It allows for a restart of the leader, after which a standby reconnects within `wal_retrieve_retry_interval` (5 s). */
 const LIMIT_MS = 8000
 const LOOK_MS = 250
 

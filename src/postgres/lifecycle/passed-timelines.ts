@@ -5,8 +5,9 @@ import { historyFiles, walFolder } from '../../pg-tools/history-files.ts'
 import { dataDirectoryModes, exists, replaceFile, syncDirectory } from '../files.ts'
 
 /**
- * Makes the next promotion of a server on timeline `own` begin timeline `begins`, by writing a history file for each number between.
- * @returns `undo`, for a promotion that does not happen, or the reason for a refusal
+ * Makes the next promotion of a server on timeline `own` choose the timeline ID `begins`, by writing a placeholder history file for each ID between
+ * the two.
+ * @returns a function `undo` that removes those files if the promotion does not happen, or the reason why that ID cannot be chosen
  */
 export async function passTimelines(
   dataDir: string,

@@ -44,7 +44,7 @@ export interface ServerFiles {
   prepareStart(role: Role, signal: AbortSignal): Promise<LaunchPlan | null>
   /** Whether the last launch had other parameters than the last server that ran. */
   hasChangedParameters(): Promise<boolean>
-  /** Until `endFallback`, launches get the last good parameters. @returns false: there are none to fall back to */
+  /** Makes launches use the last parameters that worked, until `endFallback` is called. @returns false: there are none to fall back to */
   fallBack(role: Role, reason: string, signal: AbortSignal): Promise<boolean>
   endFallback(): void
   /** Copies the configuration files to `.backup` (spec 2.1). */
@@ -54,7 +54,7 @@ export interface ServerFiles {
   /** Writes postgresql.conf before a reload. */
   writeServerConfiguration(signal: AbortSignal): Promise<void>
   readonly pendingRestart: PendingRestart
-  /** The recovery settings of the next start name a server. */
+  /** Whether the recovery settings of the next start name a server to stream from. */
   readonly hasUpstream: boolean
 }
 
@@ -64,7 +64,7 @@ export interface LaunchPlan extends Listening {
 }
 
 export interface ServerStart extends LaunchRequest {
-  /** By default the recovery files in the data directory decide. */
+  /** The role in which the server starts. By default the signal files in the data directory decide. */
   readonly role?: Role
   /** A custom bootstrap: the state is `starting after custom bootstrap`. */
   readonly customBootstrap?: boolean
@@ -248,7 +248,7 @@ async function waitUntilRunning(
       return 'exited'
     }
     const status = server.file()?.status ?? ''
-    // A server that recovers without hot standby never gets ready by itself.
+    // The wait can end before the server is ready, because a server that recovers without hot standby never gets ready by itself.
     if (status === 'ready') launch.end('running')
     else if (launch.isWaitOver) return 'starting'
     else {
@@ -265,7 +265,7 @@ async function waitUntilRunning(
 
 export function cannotStart({ log, problems }: LifecycleParts, reason: string): void {
   log.error(`PostgreSQL cannot be started: ${reason}`)
-  // With the random name of a temporary file, each attempt would be a new problem in the DCS and in the journal.
+  // The random part of a temporary file's name is removed. Otherwise each attempt would be a new problem in the DCS and in the journal.
   const steady = reason.replace(/\/\.([^/]+)\.[0-9a-f]{12}\.tmp/g, '/$1')
   problems.report('cannot_start', `PostgreSQL cannot be started: ${steady}`)
 }

@@ -44,8 +44,9 @@ function processesOf(postmaster: Postmaster): readonly Child[] {
 }
 
 /**
- * Lists the processes of a server whose shutdown has begun, without those of the connections that it refuses. Such a process is newer than
- * the first list that this function made, and never gets a title of its own. It is no session, and its coming and going is no progress.
+ * Returns a function that lists the processes of a server whose shutdown has begun. It leaves out the short-lived processes that only refuse a new
+ * connection, because they are no sessions and would look like progress. They are recognized by being absent from the first list and having no
+ * process title of their own.
  */
 export function stoppingProcesses(postmaster: Postmaster): () => readonly Child[] {
   let first: ReadonlySet<number> | undefined

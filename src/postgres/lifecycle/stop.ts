@@ -17,7 +17,10 @@ const SIGNALS: Readonly<Record<StopMode, NodeJS.Signals>> = { smart: 'SIGTERM', 
 const POLL_MS = 10
 /** This poll is fast, because the cluster takes no writes while the agent waits for the shutdown checkpoint. */
 const CHECKPOINT_POLL_MS = 3
-/** The pause before the agent repeats a shutdown hook that answered "not yet". It starts short, because a standby mostly lacks only one fsync. */
+/**
+ * The first pause before the agent calls `onShutdownCheckpoint` again after that hook has answered "not yet". It is short, because the standby that
+ * the hook waits for usually needs only one more fsync.
+ */
 const FIRST_HOOK_PAUSE_MS = 5
 const LONGEST_HOOK_PAUSE_MS = 100
 
@@ -153,7 +156,8 @@ async function follow(step: Step, before: Pick<WatchedStop, 'senders' | 'isSuspe
   const toTheEnd = async (limited: Step): Promise<'ended' | 'wait'> => {
     hasBegun = await shutdownBegins(limited)
     if (hasBegun) {
-      // A PostgreSQL that another program started with systemd's notify socket may have told systemd that the service stops.
+      // A PostgreSQL that another program started with systemd's notify socket may have told systemd that the service stops. This tells systemd that
+      // it still runs.
       parts.notify('READY=1')
       await clientsLeave(limited, processes)
       await shutdownCheckpoint(limited)

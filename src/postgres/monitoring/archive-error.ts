@@ -7,14 +7,17 @@ import { elapsedMs, type Instant, LONG_AGO } from '../../cluster/time.ts'
 import { readText } from '../files.ts'
 
 const TAIL_BYTES = 256 * 1024
-/** What is left of the 300 characters of a problem, after the words that introduce the error. */
+/** The longest error text. A problem has at most 300 characters, including the words that introduce the error. */
 const ERROR_MAX = 210
 const PAUSE_MS = { found: 60_000, missing: 5000, trial: 60_000 }
 /** PostgreSQL inherits the agent's stderr. That can be read back only if it is a regular file, not journald or a container runtime. */
 const OWN_STDERR = '/proc/self/fd/2'
 
 const FAILURE = /\bLOG: {2}(?:\w{5}: )?archive command failed/
-/** A line of PostgreSQL, its continuation, or a line of the agent. They may quote statements, and are never published. */
+/**
+ * Matches log lines that archive_command did not print: PostgreSQL's own with their continuations, and the agent's. They may quote statements, and
+ * are never published.
+ */
 const NOT_OF_COMMAND = /\b[A-Z]{3,9}\d?: {2}|^\t|^\{|^[\d-]+ [\d:]+,\d+ [A-Z]+: /
 
 /** What `archive_command` printed before its last failure in a piece of the server log. */
@@ -35,14 +38,14 @@ function withoutSecrets(error: string): string | null {
   return inOneLine(shortened(open.trim()), ERROR_MAX) || null
 }
 
-/** The cause is at the end, after long paths. pgBackRest adds hints and a last line to it. */
+/** Shortens a long error by dropping pgBackRest's closing hints, and then its middle. The end is kept, because the cause comes after long paths. */
 function shortened(error: string): string {
   if (error.length <= ERROR_MAX) return error
   const bare = error.replace(/ (?:HINT|INFO): .*/, '')
   return bare.length <= ERROR_MAX ? bare : `${bare.slice(0, ERROR_MAX / 2)}…${bare.slice(1 - ERROR_MAX / 2)}`
 }
 
-/** With a new timestamp, process ID or temporary name, each attempt would be a new problem in the DCS and in the journal. */
+/** Removes timestamps, process IDs and temporary names. Otherwise each attempt would be a new problem in the DCS and in the journal. */
 function withoutNumbers(error: string): string {
   return error.replace(/[\da-f]+/gi, '')
 }

@@ -27,7 +27,10 @@ const SERVER = `SELECT split_part(current_setting('server_version'), ' ', 1) AS 
 
 const SORTS_BY_LOCALE = `!~* '^(c|posix|c[.].*)$'`
 
-/** Before version 15 a database records no collation version. Since 13, the collation that initdb imported for the same locale does. */
+/**
+ * The query for the recorded and the actual version of the database's default collation. Before PostgreSQL 15 a database records no such version, so
+ * the one in `pg_collation` for the same locale is used, which initdb records since 13.
+ */
 function ownCollation(version: number): string {
   return version >= 150000
     ? `SELECT 'default', datcollversion, pg_database_collation_actual_version(oid) FROM pg_database

@@ -149,7 +149,10 @@ async function folderFaults({ divergedWal, postgresql }: Config): Promise<readon
   ]
 }
 
-/** The permissions of another user, such as root, say nothing about the agent's. */
+/**
+ * Whether this process runs as the owner of the data directory. If it runs as another user, such as root, its permission checks say nothing about the
+ * agent's permissions.
+ */
 async function isOwner(dataDir: string): Promise<boolean> {
   return (await stat(dataDir).catch(() => null))?.uid === process.getuid?.()
 }

@@ -15,7 +15,7 @@ import type { Commands } from '../tools/command-runner.ts'
 import { ArchiveError } from './archive-error.ts'
 import { IDLE_MS, type Idleness, isHung, nextIdleness } from './hung-recovery.ts'
 
-/** pg_basebackup leaves out files with this prefix. pg_rewind and WAL-G may copy it, which does no harm. */
+/** The file that the disk probe writes. pg_basebackup leaves out files with this prefix. pg_rewind and WAL-G may copy it, which does no harm. */
 const PROBE_FILE = 'pgsql_tmp.matriarch_probe'
 const CONNECTION_LIMIT_MS = 5000
 const SETTING_LIMIT_MS = 30_000

@@ -40,7 +40,7 @@ export function serverReader(config: () => Config, clock: Clock): ServerReader {
     options: optionsFor(2000),
   })
   const kept = plain.connection(keywords)
-  // The checkup's own options name a parameter that only a superuser may set.
+  // The checkup's own session options are replaced, because they set a parameter that only a superuser may set.
   const connector: SqlConnector = {
     connection: (given) =>
       plain.connection({ ...(typeof given === 'function' ? given() : given), options: optionsFor(10_000) }),

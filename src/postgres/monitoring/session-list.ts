@@ -6,8 +6,8 @@ const QUERY_LENGTH_MAX = 300
 const LISTED_MAX = 100
 
 /**
- * The sessions, and the processes without a database. The query looks up blocking sessions only for a limited number of sessions that
- * wait for a lock: each answer stops the lock manager for a moment.
+ * The sessions, and the processes without a database. The query looks up blocking sessions only for a limited number of sessions that wait for a
+ * lock: each call of pg_blocking_pids() stops the lock manager for a moment.
  */
 export const SESSIONS = `SELECT *, CASE WHEN wait_type = 'Lock' THEN pg_catalog.pg_blocking_pids(pid) ELSE '{}' END AS blocked_by,
   (SELECT pg_catalog.count(*) FROM pg_catalog.pg_stat_activity WHERE datid IS NOT NULL) AS connections,

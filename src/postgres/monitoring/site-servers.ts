@@ -70,7 +70,7 @@ export class OtherSiteServers implements SiteServers {
       host,
       port,
       dbname: config().postgresql.database,
-      // Every release leaves sessions whose name begins like this out of its count of clients.
+      // No release of the agent counts a session as a client if its application_name begins with "Patroni".
       application_name: 'Patroni other site',
       options: OPTIONS,
     }))
@@ -80,7 +80,7 @@ export class OtherSiteServers implements SiteServers {
 export function readSiteAnswer(address: string, outcome: SqlOutcome): SiteAnswer {
   if (outcome.kind !== 'rows') {
     const reason = inOneLine(failureText(outcome), REASON_MAX)
-    // A login that this side breaks off has no SQLSTATE.
+    // The server has also answered if this client broke off the login over TLS or a password. Such a failure has no SQLSTATE.
     const hasAnswered = outcome.sqlState !== undefined || /certificate|SSL|password/i.test(reason)
     return { address, kind: hasAnswered ? 'refused' : 'silent', reason }
   }

@@ -42,7 +42,8 @@ export function judgePostmaster(file: PostmasterFile, suspect: Suspect, expected
     startedAt === null ? null : Math.abs(startedAt - file.startedAt) < SAME_START_SECONDS,
   ]
   const margin = signs.filter((sign) => sign === true).length - signs.filter((sign) => sign === false).length
-  // A restarted container hands out the same few PIDs again, and the agent's tools look like a postmaster.
+  // The agent, its parent and the tools that it runs are ruled out: a restarted container reuses the same few PIDs, and those tools can look like a
+  // postmaster.
   const isOfAgent = [pid, parent].includes(expected.agentPid) || pid === expected.agentParent
   if (isOfAgent || margin < 0) return 'foreign'
   if (margin > 0) return 'ours'

@@ -128,7 +128,7 @@ export function children(parent: number): readonly ProcessStat[] {
   return found
 }
 
-/** As `children`, of a process with one thread, without reading the whole table where the kernel has a list. It may miss a child. */
+/** A faster `children` for a single-threaded parent. It reads the kernel's list of children if there is one, and may then miss a child. */
 export function childrenOfOne(parent: number): readonly ProcessStat[] {
   const listed = read(`${parent}/task/${parent}/children`)
   if (listed === null) return children(parent)

@@ -37,11 +37,11 @@ export interface Postmaster extends ProcessIdentity {
 const LOOK_MS = 1000
 /** The poll is rare if an event will announce the end, because every look costs the agent a wake-up. */
 const BACKSTOP_MS = 10_000
-/** A killed process ends at once unless it waits for its disk. */
+/** How long the agent waits for orphaned backends that it has killed. A killed process ends at once unless it waits for its disk. */
 const ORPHAN_LIMIT_MS = 5000
 /** The wait for killed processes is this short if a failover waits for it. */
 const KILL_LIMIT_MS = 200
-/** Backends and sockets may end some milliseconds before the postmaster that dies with them. */
+/** The pauses between the checks after `suspect()`. Backends and sockets may end some milliseconds before their dying postmaster does. */
 const SUSPICION_MS = [0, 5, 15, 30, 50, 100, 200, 400] as const
 
 /** The postmasters that this process has launched, through any adapter. `judgePostmaster` takes every other child of the agent for a tool. */

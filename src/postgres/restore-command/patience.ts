@@ -1,8 +1,8 @@
 /**
- * When a standby goes on without its archive.
+ * Decides when a standby skips its WAL archive because `restore_command` hangs.
  *
- * Invariant: the archive is skipped only after `restore_command` has used up its time without delivering WAL, and only for a while.
- * An archive that is slow but needed gets twice the time after each skip that did not help, so it is never starved.
+ * Invariant: the archive is skipped only after `restore_command` has used up its time without delivering WAL, and only for a while. The time limit
+ * doubles after each skip that did not let the standby stream, so an archive that is slow but needed gets enough time in the end.
  */
 import type { ArchiveNeed } from '../../ports/archive-watch.ts'
 
@@ -56,7 +56,7 @@ export function patienceAfter(before: Patience, sample: RestoreSample): Patience
     if (isCalling && waitedMs >= limit) return { ...FULL_PATIENCE, vainSkips, skip: { forMs: 0, limitMs: limit } }
     return { waitedMs, quietMs, vainSkips: quietMs >= SKIP_MS ? 0 : vainSkips, skip }
   }
-  // The archive is used again early, because it is needed more now than when the standby began to skip it.
+  // The skip ends early if the time limit has grown, which means that the standby needs the archive more than when the skip began.
   if (limit > skip.limitMs) return { ...FULL_PATIENCE, vainSkips }
   // The archive stays skipped while local WAL is replayed, because PostgreSQL would ask it before each segment.
   const forMs = hasReplayed && !isStreaming ? 0 : skip.forMs + elapsedMs

@@ -1,9 +1,9 @@
 /*
- * A standby follows the `latest` timeline, because a number could only be changed by a restart. But a restored copy may have archived
- * a later timeline than the cluster's.
+ * A standby runs with `recovery_target_timeline = latest`, because a fixed timeline ID could only be changed by a restart. But a restored copy of the
+ * database may have archived a later timeline than the cluster's, which the standby must not follow.
  *
- * Invariant: the wrapper of restore_command fetches no history file above the number in the limit file, and that number is a timeline
- * of this cluster. A new leader's history arrives by streaming, which the limit does not delay.
+ * Invariant: the wrapper of restore_command fetches no history file above the ID in `LIMIT_FILE`, and that ID is a timeline of this cluster. A new
+ * leader's history file arrives by streaming, which the limit does not delay.
  */
 import { link, rename, rm } from 'node:fs/promises'
 import { join } from 'node:path'
@@ -35,9 +35,9 @@ const TICK_MS = 1000
 export class TimelineLimit {
   readonly #parts: LimitParts
   #cluster: () => ClusterTimelines = () => 'unknown'
-  /** PostgreSQL can get the history file of this timeline. */
+  /** The cluster's timeline, once it is known that PostgreSQL can get its history file. */
   #available: Timeline | null = null
-  /** A restored backup needs the history of its own timeline, whatever the DCS says. */
+  /** The timeline of a restored backup. The limit is never lower, because the backup needs that history file whatever the DCS says. */
   #ofBackup = 0
   #writing: Promise<void> = Promise.resolve()
   #failure: string | null = null

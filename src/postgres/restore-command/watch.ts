@@ -156,7 +156,7 @@ export class RestoreWatch {
     // Outside standby mode, "no such file" would end the recovery early.
     const isStandby = server.role === 'promoted' || (await exists(join(dataDirectory.path, 'standby.signal')))
     const need = call?.file === null || !isStandby ? 'only source' : this.#clusterNeed()
-    // A restored backup learns from the archive which timeline to follow.
+    // A restored backup gets the longer time limit of `missing WAL`, because it learns from the archive which timeline to follow.
     return need !== 'only source' && (await dataDirectory.hasBackupLabel()) ? 'missing WAL' : need
   }
 

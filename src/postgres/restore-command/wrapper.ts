@@ -14,13 +14,15 @@ export const SKIP_FILE = 'matriarch.no-archive.'
 /** What the wrapper runs between two attempts. */
 export const RETRY_PAUSE = 'sleep 1'
 
-/** Holds the highest timeline that may come from the archive (timeline-limit.ts). It counts only for a member's server. */
+/** Holds the highest timeline that may come from the archive (timeline-limit.ts). The wrapper obeys it only in a server that an agent manages. */
 export const LIMIT_FILE = 'pg_wal/matriarch.timeline'
-/** A server that the agent starts has this variable in its environment, which no copy of the files includes. */
+/**
+ * The environment variable by which the wrapper recognizes a server that the agent has started. Unlike a file, it is not part of a copy of the data.
+ */
 export const MEMBER_VARIABLE = 'PG_HA'
 /**
- * For a server that runs already, the agent makes this hard link to `postmaster.pid`. Every start creates that file anew, so the link
- * says nothing about a later server, in a copy or in place. Base backups and pg_rewind leave out a name with this prefix.
+ * The agent makes this hard link to `postmaster.pid` so that the wrapper also recognizes a server that was already running. Every start creates that
+ * file anew, so the link says nothing about a later server, in a copy or in place. Base backups and pg_rewind leave out a name with this prefix.
  */
 export const MEMBER_LINK = 'pgsql_tmp.member'
 
@@ -38,7 +40,10 @@ const LIMIT = [
   `[ $((0x\${_f%%.*})) -gt "$_n" ]&&{ [ -e matriarch.promotion ]||exit 1`,
   `trap '[ $? = 0 ]&&{ echo "${MARK.trim()}">pg_wal/$_f;exit 1;}' 0;};};esac;fi`,
 ].join(';')
-/** In a container a copy of the standby may get the same process IDs. Outside standby mode a copied `SKIP_FILE` would end the recovery early. */
+/**
+ * Removes the `SKIP_FILE` in a point-in-time recovery, which it would end early. That file can come with a copy of the standby, and in a container
+ * the copy's startup process may get the same PID.
+ */
 const NO_SKIP_IN_PITR = `; [ -e recovery.signal -a ! -e standby.signal ] && rm -f ${SKIP_FILE}$PPID`
 const LIMIT_OF_5_2 = [
   `; _f=%f; case $_f in *.history) if read _n 2>&- <${LIMIT_FILE}; then [ -e pg_wal/$_f ] && exit 1`,
@@ -48,7 +53,7 @@ const LIMIT_OF_5_2 = [
 const IS_WANTED = `[ ! -e ${SKIP_FILE}$PPID ]`
 /** The trap is needed because bash ignores the SIGQUIT of an immediate shutdown. */
 const HEAD = `; trap "exit 131" QUIT; while kill -0 $PPID && ${IS_WANTED}; do (eval '`
-/** `exit` keeps the subshell alive beside the command, and the subshell can be killed even where the command hangs in the kernel. */
+/** `exit` keeps the subshell from being replaced by the command. The subshell can then be killed even if the command hangs in the kernel. */
 const TAIL = `'; exit); set -- $?; ${IS_WANTED} || break; [ $1 -gt 125 ] || exit $1; echo restore_command exited with $1 >&2; ${RETRY_PAUSE}; done; exit 1`
 /** The wrapper's possible beginnings. If the command gets too long with one, the next shorter one is used. The last is that of release 5.1. */
 const HEADS = [`: %f${LIMIT}${NO_SKIP_IN_PITR}${HEAD}`, `: %f${LIMIT}${HEAD}`, `: %f${HEAD}`]

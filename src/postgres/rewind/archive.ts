@@ -7,7 +7,7 @@ import { errorText, exists } from '../files.ts'
 
 type ArchiveContext = Pick<Context, 'config' | 'commands' | 'log'>
 
-/** The words that run a shell command in the data directory. PostgreSQL runs its commands there, and they may rely on that. */
+/** The argument list that runs a shell command in the data directory. PostgreSQL runs its commands there, and they may rely on that. */
 export function inDataDirectory(dataDir: string, command: string): readonly string[] {
   return ['/bin/sh', '-c', 'cd "$1" && /bin/sh -c "$2"; exit $?', 'sh', dataDir, command]
 }

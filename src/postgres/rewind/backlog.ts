@@ -65,7 +65,10 @@ export class ArchiveBacklog {
     return !isObject(dynamic['backup']) || Boolean(clusterSettings(dynamic, timing).standbyCluster)
   }
 
-  /** Before the server starts as a standby. The `.ready` files in a copy of the primary, or after a rewind, are another server's. */
+  /**
+   * Archives or copies a former primary's unarchived WAL before it starts as a standby. Data from a base backup or a rewind are skipped, because
+   * their `.ready` files are another server's.
+   */
   async beforeFollowing(signal: AbortSignal, hasUpstream = true): Promise<void> {
     const { dataDirectory, clock, server, log } = this.#parts
     const state = await peekClusterState(dataDirectory.path)
@@ -77,7 +80,8 @@ export class ArchiveBacklog {
     const abort = new AbortController()
     const ended = this.#copy(left, AbortSignal.any([abort.signal, server.life]))
     this.#copying = { abort, ended }
-    // The cluster may be waiting for this member to lead. With no WAL to replay or receive, it recycles no segment meanwhile.
+    // Without an upstream the start does not wait for the copying, because the cluster may need this member as its leader. After a clean shutdown it
+    // has no WAL to replay or receive, so it recycles no segment meanwhile.
     if (!hasUpstream && state === 'shut down') return
     const isDone = await withBudget(clock, COPY_BEFORE_START_MS, signal, (budget) =>
       Promise.race([ended.then(() => true), clock.sleep(COPY_BEFORE_START_MS, budget.signal).then(() => false)]),
@@ -129,7 +133,8 @@ export class ArchiveBacklog {
     try {
       const command = await archiveCommand(this.#parts, server.life)
       if (command === null) return
-      // Most of this WAL is archived by now. If archive_command refused a file that the archive already has, that could not be told from a gap.
+      // If no finished segment was waiting on the last primary, the archive has most of this WAL by now. It is not archived again if archive_command
+      // may refuse duplicates and no restore_command can check for them, because such a refusal would look like a gap.
       if (!backlog.isWaiting && this.copies.restoreCommand === null && !TAKES_REPEATS.test(command)) return
       await this.#saveInherited(backlog, server.life)
     } catch (error) {
@@ -172,7 +177,11 @@ export class ArchiveBacklog {
     return ready.filter((_, i) => isThere[i])
   }
 
-  /** @param oldest the report ends when this segment is archived, or a primary's archiver has it queued. If the segment is gone, the gap is final */
+  /**
+   * Reports `wal_not_archived` about segments that could not be copied.
+   * @param oldest the report ends when this segment is archived, or a primary's archiver has it queued. If the segment is gone, the gap is final, and
+   * the report stays until it expires, unless the leader reports gaps instead.
+   */
   async #reportUnsaved(text: string, oldest?: string): Promise<void> {
     const { clock, server } = this.#parts
     const report = { text }

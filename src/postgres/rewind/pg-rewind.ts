@@ -34,7 +34,7 @@ const NO_CONNECTION =
   /(?:FATAL: |connection to server |could not (?:connect to|translate host|make a writable|(?:receive|send) data)|server closed the connection|no connection to|fe_sendauth|SSL (?:SYSCALL|error|connection))/
 
 /**
- * pg_rewind reads the local WAL back to the last common checkpoint, and only it finds out where that is. Where it cannot call
+ * pg_rewind reads the local WAL back to the last common checkpoint, and the agent does not know beforehand where that is. If pg_rewind cannot call
  * restore_command itself, it exits at the first gap, before it writes. The agent then fills that gap and runs it again.
  */
 export async function runPgRewind(

@@ -155,7 +155,7 @@ export class ServerRecovery extends UpstreamQuestions implements Recovery {
     return this.divergedWal.keep(request, signal)
   }
 
-  /** A file operation that fails says nothing about the data: their marker decides what the next attempt does. */
+  /** Rewinds this server. An exception, such as from a file operation, only postpones the rewind: the marker decides what the next attempt does. */
   rewind(upstream: Upstream, signal: AbortSignal): Promise<RewindOutcome> {
     return this.#rewind(upstream, signal).catch((error: unknown) => ({ kind: 'postponed', reason: errorText(error) }))
   }
@@ -185,7 +185,7 @@ export class ServerRecovery extends UpstreamQuestions implements Recovery {
     }
     const suspect = await this.suspectFile(signal)
     if (suspect !== null) return { kind: 'postponed', reason: `${suspect} may be left over from a crash` }
-    // A former primary's files name no restore_command.
+    // The configuration is rewritten first, because a former primary's configuration has no restore_command.
     await files.configureAsStandby(upstream, signal)
     // The source may have been restored since the histories were compared.
     if (misleadsRewind(await this.#ancestry(signal), found))
@@ -211,7 +211,7 @@ export class ServerRecovery extends UpstreamQuestions implements Recovery {
     // After an earlier pg_rewind the control file describes the source.
     if ((await note().read()) || (await dataDirectory.hasBackupLabel())) return false
     const control = await dataDirectory.controlData(signal)
-    // pg_rewind reads a standby's WAL only up to its minimum recovery point.
+    // A wrong minimum recovery point needs a crash recovery too, because pg_rewind reads a standby's WAL only up to that point.
     if (
       control?.clusterState === 'shut down in recovery' &&
       (await examineFormerPrimary(this.#parts, signal)).point !== 'right'

@@ -8,7 +8,7 @@ import { fatalLine } from '../lifecycle/fatal-line.ts'
 import { splitShellWords } from '../tools/shell-words.ts'
 import { dataDirectoryVersion, majorNumber } from '../version.ts'
 
-/** The greatest `wal_keep_size` that every build accepts, in MB. As a count of segments it is even more. */
+/** The greatest `wal_keep_size` that every build accepts, in MB. Used as `wal_keep_segments` before PostgreSQL 13, it keeps even more WAL. */
 const KEEP_ALL = 2 ** 21 - 1
 
 interface CrashedServer {
@@ -23,8 +23,9 @@ interface CrashedServer {
 /**
  * The command line of a crash recovery that removes no WAL. Of two values for a parameter, PostgreSQL takes the later one.
  *
- * The configuration files may hold lower limits that wait for a restart, and recovery fails without room for every prepared
- * transaction, slot and replication origin. So the options of the last start apply. The control file lacks `max_replication_slots`.
+ * The configuration files may hold lower limits that wait for a restart, and recovery fails without room for every prepared transaction, slot and
+ * replication origin. So the options of the last start are used. They are read from `postmaster.opts`, because the control file lacks
+ * `max_replication_slots`.
  */
 export function singleUserArguments({ dataDir, major, lastStart, configFile }: CrashedServer): readonly string[] {
   const split = splitShellWords(lastStart)
@@ -34,7 +35,8 @@ export function singleUserArguments({ dataDir, major, lastStart, configFile }: C
     ...singleUserSettings(major),
     // The checkpoints would recycle segments that pg_rewind reads, and that hold the diverged commits.
     [major >= 13 ? 'wal_keep_size' : 'wal_keep_segments']: KEEP_ALL,
-    // The shutdown then ends the last segment and marks it as ready. No archiver runs in this mode, so the command is never called.
+    // With archiving on, the shutdown ends the last segment and marks it as ready. No archiver runs in single-user mode, so archive_command is never
+    // called.
     archive_mode: 'on',
     archive_command: 'false',
   })

@@ -57,7 +57,8 @@ export class StartGuard implements UnfinishedData {
     const marker = await this.#marker()
     if (!marker) return null
     const replacements = this.#server.isAlive() ? 'hands off' : available
-    // A tool that runs in a pause, or that appears later while there is no leader, may be a DBA's restore.
+    // Tools that work on the data directory are not killed in a pause. Without a leader they are killed only the first time, because one that appears
+    // later may be a DBA's restore.
     if (replacements === 'leader' || (replacements !== 'hands off' && !this.#hasEndedOrphans)) await this.#endOrphans()
     const isInUse = orphanedTools(this.#dataDir).length > 0
     const { step, because } = isInUse ? IN_USE : await this.#carryOut(marker, replacements, false)
@@ -67,7 +68,10 @@ export class StartGuard implements UnfinishedData {
     return work
   }
 
-  /** Runs before the member key is first published. There a half-made cluster would look like data, and keep the other members from a bootstrap. */
+  /**
+   * Clears the remains of an interrupted bootstrap before the member key is first published. Otherwise that key would show that this member has data,
+   * and keep the other members from a bootstrap.
+   */
   async clearBootstrap(): Promise<void> {
     const work = await this.#context.note().read()
     if (work?.kind === 'copy' && work.by === 'bootstrap') await this.settle('none')

@@ -132,7 +132,7 @@ export class WalCopies {
   async #pass(signal: AbortSignal): Promise<boolean> {
     const { clock, config } = this.#parts
     const folder = await this.#folder()
-    // The data directory is being made anew.
+    // There is no folder while the data directory is being made anew, because the folder's name needs the system identifier.
     if (folder === null) return !(await exists(config().divergedWal.dir))
     const names = await readySegments(folder)
     const over = new AbortController()
