@@ -43,7 +43,7 @@ export interface Marker {
   readonly work: UnfinishedWork
   readonly paths: readonly string[]
   readonly isInside: boolean
-  /** By the wall clock. */
+  /** When the marker was written, by the wall clock. */
   readonly writtenMs: number
 }
 
@@ -126,8 +126,8 @@ export class WorkNote {
   }
 
   /**
-   * Rewrites the marker in place before the agent acts on it, to prove that it can be removed. A marker that outlasted the deletion of the data
-   * would have the next copy deleted too.
+   * Rewrites the marker in place before the agent acts on it, to prove that it can be removed. If the marker stayed after the data were deleted, the
+   * agent would delete the next copy too.
    * @throws if the marker cannot be replaced
    */
   async confirm(): Promise<void> {

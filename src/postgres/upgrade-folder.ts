@@ -32,7 +32,7 @@ export class UpgradeFolder {
     this.newData = join(this.path, 'new')
   }
 
-  /** A folder of this name counts only if it has the entry `made-by-matriarch`. */
+  /** Whether the upgrade folder exists. A folder of the same name without the entry `made-by-matriarch` is not the agent's, and is ignored. */
   get isThere(): boolean {
     return existsSync(this.#mark)
   }
@@ -135,7 +135,7 @@ export class UpgradeFolder {
   }
 }
 
-/** This also works while the link is dangling. */
+/** The target of a symbolic link, even of a dangling one, or the path itself if it is no link. */
 function linkTarget(path: string): string {
   try {
     return resolve(dirname(path), readlinkSync(resolve(path)))

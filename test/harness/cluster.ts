@@ -293,7 +293,7 @@ export class Cluster {
     try {
       rmdirSync(dirname(path))
     } catch {
-      // Another agent of this user has its file there.
+      // The directory is not empty, because another agent of this user has its lease file there.
     }
   }
 
@@ -327,7 +327,7 @@ async function createStore(
   if (options.store === 'zookeeper') {
     const jars = zooKeeperJars()
     if (jars === null) throw new Error('ZooKeeper is not there: ./check --only zookeeper says why')
-    // Real installations have a longer tick, and with it this upper limit for sessions.
+    // This is ZooKeeper's upper limit for a session timeout with the default tickTime. The tests' shorter tick would lower it.
     const settings = ['maxSessionTimeout=40000']
     return new ZooKeeperStore(await ZooKeeperServer.create({ jars, folder, settings }, 3))
   }
@@ -350,5 +350,5 @@ async function createStore(
   })
 }
 
-/** A smaller group could not survive the loss of one voter. */
+/** The default number of Raft voters. A smaller group could not survive the loss of one voter. */
 const VOTERS = 3

@@ -2,7 +2,7 @@ import type { Consul } from './consul.ts'
 import type { ConfigDocument } from './member.ts'
 import type { Store } from './store.ts'
 
-/** The servers of one Consul data center, as one store. Each member speaks to all of them, one at a time. */
+/** The servers of one Consul data center, as the DCS of a test cluster. Each member knows all of them, and uses one at a time. */
 export class ConsulStore implements Store {
   readonly kind = 'consul'
   readonly membersNeeded = 1
@@ -68,10 +68,10 @@ export class ConsulStore implements Store {
   /** There is nothing to do, because a member's keys expire with its session. */
   async forget(): Promise<void> {}
 
-  /** There is nothing to do, because no member leads this DCS. */
+  /** There is nothing to do, because only with the embedded Raft is a member also the leader of the DCS. */
   async leadFrom(): Promise<void> {}
 
-  /** Consul counts requests under other names than the callers expect. */
+  /** Returns `null`, because Consul counts requests under other names than the callers expect. */
   async requestsServed(): Promise<null> {
     return null
   }

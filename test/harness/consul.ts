@@ -13,11 +13,11 @@ export interface ConsulOptions {
   readonly folder: string
   /** The token with which tests read from a server that has ACLs. */
   readonly token?: string
-  /** More of its configuration, such as `acl`. */
+  /** Additional settings for the Consul server, such as `acl`. */
   readonly settings?: Readonly<Record<string, unknown>>
 }
 
-/** Returns the binary that `scripts/consul.mjs` has found, or `null` if there is none. Tests that need it report that. */
+/** Returns the binary that `scripts/consul.mjs` has found, or `null` if there is none. Tests that need Consul then report that it is missing. */
 export function consulBinary(): string | null {
   const places = [process.env['CONSUL'], '/usr/bin/consul', join(CACHE, 'consul/usr/bin/consul')]
   const found = places.find((place) => place !== undefined && existsSync(place))
@@ -26,7 +26,7 @@ export function consulBinary(): string | null {
 
 interface Ports {
   readonly http: number
-  /** This is -1, which disables HTTPS, if there is no certificate. */
+  /** The HTTPS port. It is -1, which disables HTTPS, if there is no certificate. */
   readonly https: number
   readonly serf_lan: number
   readonly serf_wan: number

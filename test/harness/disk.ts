@@ -73,7 +73,8 @@ export class Disk {
     return this.#whileMounted(async () => {
       await command(['umount', this.#path])
       this.#isMounted = false
-      // A mount namespace made meanwhile keeps the old file system alive, and that must not share blocks with the new one.
+      // The image is copied to a new loop device. A mount namespace that was created meanwhile keeps the old file system alive, and the two file
+      // systems must not share blocks.
       const [former, formerImage, file] = [this.#device, this.#image, newImageName()]
       this.#image = openSync(file, 'wx', 0o600)
       this.#device = await command(['cp', '--sparse=always', `/proc/${process.pid}/fd/${formerImage}`, file])

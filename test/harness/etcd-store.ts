@@ -2,7 +2,7 @@ import type { Etcd } from './etcd.ts'
 import type { ConfigDocument } from './member.ts'
 import type { Store } from './store.ts'
 
-/** The servers of one etcd, as one store. */
+/** The servers of one etcd cluster, as the DCS of a test cluster. */
 export class EtcdStore implements Store {
   readonly kind: 'etcd' | 'etcd3' = 'etcd3'
   readonly membersNeeded = 1
@@ -52,7 +52,7 @@ export class EtcdStore implements Store {
   /** There is nothing to do, because a member's keys expire with its lease. */
   async forget(): Promise<void> {}
 
-  /** There is nothing to do, because no member leads this DCS. */
+  /** There is nothing to do, because only with the embedded Raft is a member also the leader of the DCS. */
   async leadFrom(): Promise<void> {}
 
   requestsServed(): Promise<ReadonlyMap<string, number> | null> {

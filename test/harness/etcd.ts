@@ -15,7 +15,7 @@ export interface EtcdOptions {
   readonly version2?: boolean
 }
 
-/** etcd 3.6 dropped version 2 of the API, so beside a newer etcd ./check provides one that has it. */
+/** The path of an etcd that has version 2 of the API. etcd 3.6 dropped that version, so ./check then provides an older etcd in `ETCD_WITH_V2`. */
 export function etcdWithV2(usual: string): string {
   return process.env['ETCD_WITH_V2'] ?? usual
 }

@@ -21,7 +21,7 @@ export class Etcd2Store extends EtcdStore {
     return { etcd: (await super.sectionFor())['etcd3'] }
   }
 
-  /** etcd counts only the requests of version 3. */
+  /** Returns `null`, because etcd counts only the requests of version 3 of its API. */
   override async requestsServed(): Promise<null> {
     return null
   }

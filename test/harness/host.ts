@@ -1,4 +1,4 @@
-/** A machine of the lab: this one, or a network namespace of it that plays one. */
+/** A host in a test: either this machine, or a network namespace on it that simulates another machine. */
 export interface Host {
   readonly address: string
   /** The name of the network namespace, as in `ip netns`, or `null` for that of the lab itself. */

@@ -45,7 +45,8 @@ export class KubernetesStore implements Store {
     const part = ['config', 'initialize', 'history'].includes(name) ? 'config' : name
     const isOnLeader = ['status', 'failsafe'].includes(name)
     const annotations = await this.#annotations(`configmaps/${this.#scope}-${isOnLeader ? 'leader' : part}`)
-    // Members measure how long the record has not changed. On one machine, comparing with the clock gives the same result.
+    // A member decides that the lock has expired by how long its record has not changed. On one machine, comparing `renewTime` with the clock gives
+    // the same result.
     const lockedUntil = Date.parse(annotations['renewTime'] ?? '') + Number(annotations['ttl']) * 1000
     if (name === 'leader' && !(lockedUntil > Date.now())) return null
     if (part === 'config' || name === 'leader' || name === 'failsafe') return annotations[name] ?? null
@@ -82,7 +83,7 @@ export class KubernetesStore implements Store {
     await this.api.deletePod(String(config['name']))
   }
 
-  /** There is nothing to do, because no member leads this DCS. */
+  /** There is nothing to do, because only with the embedded Raft is a member also the leader of the DCS. */
   async leadFrom(): Promise<void> {}
 
   async requestsServed(): Promise<null> {

@@ -10,7 +10,7 @@ import { freePorts } from './ports.ts'
 import { type Program, startProgram } from './processes.ts'
 import { until } from './wait.ts'
 
-/** Returns the path of a program that `scripts/kubernetes.mjs` has installed, or `null`. Tests that need it report that. */
+/** Returns the path of a program that `scripts/kubernetes.mjs` has installed, or `null`. Tests that need the program then report that it is missing. */
 export function kubernetesProgram(
   name: 'kube-apiserver' | 'kube-controller-manager' | 'kube-scheduler' | 'kubectl' | 'helm',
 ): string | null {
@@ -37,10 +37,10 @@ export interface KubernetesOptions {
 }
 
 export const NAMESPACE = '/api/v1/namespaces/default'
-/** The token is random, because its holder can create pods, which with controllers and nodes are processes of this machine. */
+/** The administrator's token. It is random, because its holder can create pods, and the test's nodes run pods as processes of this machine. */
 const ADMIN = randomBytes(16).toString('hex')
 
-/** The controllers that need no cloud, and whose work the lab's nodes do not do. */
+/** The controllers to run: those that need no cloud provider, and whose work the simulated nodes do not already do. */
 const CONTROLLERS =
   'deployment,disruption,endpoint,endpointslice,endpointslicemirroring,garbagecollector,job,namespace,nodelifecycle,podgc,' +
   'pvc-protection,replicaset,resourcequota,root-ca-cert-publisher,serviceaccount,serviceaccount-token,statefulset,taint-eviction-controller'
@@ -89,7 +89,7 @@ export class Kubernetes {
       'service-account-issuer': 'https://kubernetes.default.svc',
       'service-account-key-file': key,
       'service-account-signing-key-file': key,
-      // Only a controller creates service accounts.
+      // Without the controller manager no service accounts exist, so pods must be admitted without one.
       ...(controllers === undefined ? { 'disable-admission-plugins': 'ServiceAccount' } : {}),
       'authorization-mode': 'RBAC',
       'token-auth-file': tokens,

@@ -10,7 +10,10 @@ interface Directories {
   readonly configDir: string
 }
 
-/** Changes a member's document, for Matriarch or Patroni. It takes `bootstrap.post_bootstrap` to remove the files of initdb. */
+/**
+ * Changes a member's configuration, for Matriarch or Patroni, to the Debian layout. It sets `bootstrap.post_bootstrap` to a command that removes the
+ * configuration files that initdb has made.
+ */
 export function useDebianLayout(config: Record<string, unknown>, { dataDir, configDir }: Directories): void {
   const removal = `sh -c 'cd "$0" && rm -f postgresql.conf pg_hba.conf pg_ident.conf pg_hosts.conf' '${dataDir}'`
   Object.assign(config['postgresql'] as object, { config_dir: configDir })
@@ -29,7 +32,7 @@ export function makeDebianFiles({ dataDir, configDir }: Directories): void {
     include_dir: 'conf.d',
   }
   const lines = Object.entries(settings).map(([name, value]) => `${name} = '${value}'\n`)
-  // Without a base file Patroni would take the leader's, and the members of a test have different paths.
+  // Without its own postgresql.base.conf Patroni would use the leader's, whose paths are different in a test.
   for (const name of ['postgresql.conf', 'postgresql.base.conf']) writeFileSync(join(configDir, name), lines.join(''))
   writeFileSync(settings.hba_file, 'local all all peer\n')
   writeFileSync(settings.ident_file, '')

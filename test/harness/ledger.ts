@@ -4,7 +4,10 @@ export interface Acknowledged {
   readonly seq: number
   readonly sentAt: number
   readonly at: number
-  /** The client had stopped waiting for it. A thawed primary can send such an answer, so it ends no gap. */
+  /**
+   * The client had stopped waiting for this acknowledgement. A primary that was frozen can send such an answer, so it does not end a gap in the
+   * writes.
+   */
   readonly isLate?: boolean
 }
 

@@ -307,7 +307,7 @@ export function memberConfig(place: MemberPlace, options: ConfigOptions): Config
       },
       parameters: {
         unix_socket_directories: place.folder,
-        // The socket asks for no password, and every user may enter the folder.
+        // Only the socket's owner may connect, because the socket asks for no password and every user may enter its folder.
         unix_socket_permissions: '0700',
         fsync: 'off',
         ...options.parameters,

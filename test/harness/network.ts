@@ -63,7 +63,7 @@ export class Network {
     return `${this.#subnet}.1`
   }
 
-  /** A part of the network that no host is in. */
+  /** An address range of this network that no host uses. */
   get spare(): { readonly range: string; readonly first: string } {
     return { range: `${this.#subnet}.224/27`, first: `${this.#subnet}.225` }
   }

@@ -8,7 +8,7 @@ import { isOpenToAll } from './programs.ts'
 
 export const CURRENT_PATRONI = '4.1.6'
 
-/** Returns the folder that `scripts/patroni.mjs` has made, or `null` if there is none. Tests that need it report that. */
+/** Returns the folder that `scripts/patroni.mjs` has made, or `null` if there is none. Tests that need Patroni then report that it is missing. */
 export function patroniFolder(version = CURRENT_PATRONI): string | null {
   const given = version === CURRENT_PATRONI ? process.env['PATRONI'] : undefined
   const found = [given, join(CACHE, `patroni-${version}`)].find(

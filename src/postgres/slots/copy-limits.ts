@@ -2,7 +2,7 @@ import { elapsedMs, type Instant } from '../../cluster/time.ts'
 import { type Lsn, printLsn } from '../../cluster/wal/lsn.ts'
 import { SEGMENT_NAME, segmentStart } from '../../cluster/wal/wal-segment.ts'
 
-/** A slot on the primary, as far as a copy depends on it. */
+/** The facts about a logical slot on the primary that decide whether a standby can copy it. */
 export interface Original {
   readonly restartLsn: Lsn | null
   readonly confirmedFlushLsn: Lsn | null
@@ -12,7 +12,7 @@ export interface Original {
 /** The most WAL that is fetched for a slot copy. Fetching more would make the member unavailable for a failover for too long. */
 export const FETCHED_MOST_BYTES = 2 ** 30
 
-/** `to` is the start of a segment. */
+/** A range of LSNs. `to` is the start of a WAL segment. */
 export interface WalRange {
   readonly from: number
   readonly to: number
@@ -35,7 +35,7 @@ export function walFilesIn(files: readonly string[], { from, to }: WalRange, seg
 }
 
 /**
- * Why a copy of this slot could not be read here; `null`: it could. A copy costs a restart of PostgreSQL.
+ * Why this standby could not decode from a copy of the slot; `null`: it could. This is checked first, because making a copy restarts PostgreSQL.
  * @param fetchable how much WAL before `oldest` can still be fetched
  */
 export function copyObstacle(original: Original | undefined, oldest: number | null, fetchable: number): string | null {

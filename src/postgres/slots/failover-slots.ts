@@ -7,8 +7,8 @@ import { isAcknowledged } from './gaps.ts'
 /*
  * From version 17 on, PostgreSQL copies failover slots to the standbys. That synchronization can lose a slot in two ways.
  *
- * - PostgreSQL does not synchronize while a former primary still has its own slot, and a new copy becomes usable only once the consumer moves. So
- *   the agent keeps the former primary's slot and advances it.
+ * - PostgreSQL does not synchronize to a former primary that still has its original slot of the same name. If that slot were dropped, the new copy
+ *   would be usable only once the consumer advances. So the agent keeps the original slot and advances it.
  * - PostgreSQL drops every copy that the primary lacks. So the agent turns synchronization off until the new primary is known to have the slots.
  */
 
@@ -27,7 +27,7 @@ export function isOwnFailoverSlot({ type, failover, synced }: SlotFact): boolean
   return type === 'logical' && failover && !synced
 }
 
-/** The leader's member key, once that shows a primary. */
+/** The leader's member key, or `null` unless that key shows a server that has finished its promotion to primary. */
 function primaryOf(view: ClusterView) {
   const data = leaderMember(view)?.data
   return data?.role === 'primary' && data.replayLsn === null ? data : null
@@ -39,7 +39,7 @@ export function onPrimary(view: ClusterView, name: string): SlotRecord | null {
   return record && !isInterrupted(record) && record.timeline === primaryOf(view)?.timeline ? record : null
 }
 
-/** What a standby does with a failover slot of its own. */
+/** Decides whether a standby keeps a failover slot that was created on it when it was the primary. */
 export function ownSlotFate(slot: SlotFact, facts: FailoverSlotFacts): OwnSlotFate {
   const { view, settings } = facts.situation
   const primary = primaryOf(view)

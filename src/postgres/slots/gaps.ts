@@ -29,7 +29,7 @@ export interface GapFacts {
   readonly recreated?: readonly string[]
 }
 
-/** The slot records as the leader publishes them now. Only a primary changes them, or the demotion of the cluster. */
+/** Computes the slot records that the leader publishes now. They change only on a primary, or when the cluster becomes a standby cluster. */
 export function slotRecords(facts: GapFacts): SlotRecords {
   const { known, seen, settings } = facts
   if (givesUpLogicalSlots(settings)) return afterDemotion(facts)
@@ -79,7 +79,10 @@ export function isAcknowledged(
   return accepted !== undefined && accepted >= (position ?? ZERO_LSN)
 }
 
-/** Whether `slots` still has the recorded slot with the same database and plugin. If the entry has changed, the agent itself replaces the slot. */
+/**
+ * Whether the configuration's `slots` still has the recorded slot with the same database and plugin. If that entry has changed, the agent itself
+ * replaces the slot.
+ */
 function isStillWanted(name: string, record: SlotRecord, { permanentSlots }: GapFacts['settings']): boolean {
   const entry = ofSlot(permanentSlots, name)
   if (!isObject(entry) || entry['type'] === 'physical' || record.presumed) return false
@@ -100,7 +103,7 @@ function nextRecord(
     isInterrupted(record) ? { ...record, timeline } : { ...record, timeline, gap: { cause, at: fork } }
   const hasVanished = before !== undefined && !isPromoted && (!slot || facts.recreated?.includes(name) === true)
   if (hasVanished && isStillWanted(name, before, facts.settings)) return open(before, 'dropped')
-  // A failover slot belongs to its consumer, which may drop it.
+  // A failover slot that disappears without a promotion opens no gap, because it belongs to its consumer, which may drop it.
   if (!slot) return before && (isPromoted || before.gap) ? open(before, 'missing') : null
   const origin = slot.failover && !slot.synced ? facts.name : before?.origin
   const now: SlotRecord = {
@@ -120,7 +123,10 @@ function nextRecord(
   return before.lsn > fork && !before.presumed ? open(before, 'ahead') : now
 }
 
-/** Some consumers recreate a missing slot at once. Such a slot begins after the gap, and does not continue the stream. */
+/**
+ * Whether a slot on a promoted server continues the recorded stream of changes. It does not if a consumer has recreated a missing slot, because the
+ * new slot begins after the gap.
+ */
 function continuesStream(slot: SlotFact, before: SlotRecord, fork: Lsn, had: SlotStates | null): boolean {
   if (had !== null && ofSlot(had, slot.name) !== undefined) return true
   const position = slot.confirmedFlushLsn

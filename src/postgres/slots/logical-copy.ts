@@ -40,7 +40,7 @@ function originalOf(row: SqlRow): Original {
   }
 }
 
-/** `null`: the leader has no address. */
+/** The connection keywords for a session on the leader as the rewind user; `null`: the leader has no address. */
 export function leaderSession(context: Pick<Context, 'config'>, leader: Member) {
   const config = context.config()
   const keywords = upstreamKeywords({ kind: 'member', member: leader }, rewindUser(config), config)
@@ -58,7 +58,7 @@ async function askLeader(
   return askOnce(context, session, { ...question, limitMs: ANSWER_LIMIT_MS }, signal)
 }
 
-/** Reads slots from the primary, as far as they are what the configuration says. */
+/** Reads the state files of the wanted slots from the primary. A slot that differs from its configured definition is left out. */
 export async function readSlots(
   context: QuestionContext,
   leader: Member,

@@ -5,19 +5,19 @@ import { failureText, type SqlConnection, type SqlRow, textColumn } from '../con
 import { dataDirectoryModes, syncDirectory } from '../files.ts'
 import { oldestWal, type WalRange, walFilesIn } from './copy-limits.ts'
 
-/** The rewind user may call the functions only with these signatures. */
+/** All arguments are given, because the rewind user is granted only these signatures of the functions. */
 const LIST = "SELECT pg_catalog.pg_ls_dir('pg_wal', false, false) AS name"
 const READ = "SELECT pg_catalog.pg_read_binary_file('pg_wal/' || $1, $2, $3, false) AS bytes"
-/** No WAL segment is smaller. */
+/** WAL is read in chunks of the smallest possible segment size. */
 const CHUNK_BYTES = 1024 * 1024
 const ANSWER_LIMIT_MS = 3000
 
-/** WAL that a slot needs and that is older than this standby: the WAL of a new or rewound standby begins at its own checkpoint. */
+/** Fetches WAL that a slot copy needs and that this standby lacks, because the WAL of a new or rewound standby begins at its own checkpoint. */
 export class OlderWal {
   readonly #dataDir: string
   readonly #segmentBytes: number
   readonly #wal: string
-  /** Where fetched segments wait outside pg_wal. There a running server would remove them before the slot exists to retain them. */
+  /** The directory in which fetched segments wait. In pg_wal the running server would remove them before the slot exists to retain them. */
   readonly #aside: string
   #fetched: WalRange | null = null
 

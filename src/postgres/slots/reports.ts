@@ -6,7 +6,7 @@ import { gapText } from './gaps.ts'
 import type { PlanInput, SlotStep } from './plan.ts'
 import { unusedLimitMs } from './unmanaged.ts'
 
-/** A new copy of a failover slot takes up to a minute on a healthy cluster. */
+/** How long a slot copy may be unready before that is reported. A new copy of a failover slot takes up to a minute on a healthy cluster. */
 const UNREADY_TOLERATED_MS = 300_000
 
 type Parts = Pick<Context, 'clock' | 'log' | 'problems'>
@@ -66,7 +66,7 @@ export class SlotReports {
     if (problems.report('slot_gap', gap) && gap) log.error(gap)
   }
 
-  /** A mistake lasts for many cycles, and is logged only when it appears. */
+  /** Logs errors about slots. An error lasts for many cycles, and is logged only when it appears. */
   #complain(errors: readonly string[]): void {
     for (const text of errors) if (!this.#said.has(text)) this.#parts.log.error(text)
     this.#said.clear()

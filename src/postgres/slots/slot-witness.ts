@@ -30,7 +30,7 @@ function isMissing(error: unknown): boolean {
   return errorCode(error) === 'ENOENT'
 }
 
-/** Remembers the failover slots that a former primary had and the DCS has not, also after a rewind has deleted them. */
+/** Remembers the failover slots of a former primary that the DCS has no record of, even after a rewind has deleted them. */
 export class SlotWitness {
   readonly #context: Pick<Context, 'config' | 'log'>
   readonly #unrecorded = new Map<string, Lsn>()
@@ -45,7 +45,7 @@ export class SlotWitness {
     return Object.fromEntries(this.#unrecorded)
   }
 
-  /** Reads the files, because a diverged server is rewound without a start. */
+  /** Reads the slots from their files and not by SQL, because a diverged server is rewound without being started. */
   async readDisk(): Promise<void> {
     this.#marked.clear()
     this.#permanent.clear()

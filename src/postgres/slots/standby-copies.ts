@@ -144,7 +144,7 @@ export class StandbyCopies {
       let copies = await this.#read(wanted, leader, signal)
       const from = Math.min(...copies.map(({ original }) => original.restartLsn ?? Number.POSITIVE_INFINITY))
       wasCostly = copies.length > 0
-      // Lets the restartpoint remove WAL now, rather than during the stop.
+      // A restartpoint is forced, so that old WAL is removed now and not during the stop, after the missing range has been determined.
       if (wasCostly) await sql.checkpoint(signal)
       const to = (await wal.oldest()) ?? from
       if (from < to) {

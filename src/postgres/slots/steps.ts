@@ -18,10 +18,10 @@ FROM pg_catalog.pg_replication_slots WHERE slot_name = $1`
 const CREATE_PHYSICAL =
   'SELECT slot_name FROM pg_catalog.pg_create_physical_replication_slot($1, immediately_reserve => true)'
 const CREATE_LOGICAL = 'SELECT pg_catalog.pg_create_logical_replication_slot($1, $2)'
-/** A slot that has appeared since the plan was made is no failure. The next plan compares it with its definition. */
+/** The SQLSTATE `duplicate_object`. A slot that has appeared since the plan was made is no failure: the next plan compares it with its definition. */
 const EXISTS_ALREADY = '42710'
 
-/** The trial slot is temporary, so it goes with its session if the same statement does not drop it. */
+/** Creates and drops a trial slot. The slot is temporary, so it disappears with its session if the statement fails before the drop. */
 const TRY_LOGICAL = `SELECT pg_catalog.pg_drop_replication_slot(slot_name)
 FROM pg_catalog.pg_create_logical_replication_slot($1, $2, true)`
 const TRIAL_SLOT = 'matriarch_trial'
@@ -63,7 +63,7 @@ export class SlotSteps {
     return this.#failures
   }
 
-  /** Whether a logical slot of this definition can be created at all. A failure that may pass does not rule it out. */
+  /** Whether a logical slot of this definition can be created at all. After a failure that may be temporary the answer is `true`. */
   async couldExist(database: string, plugin: string, signal: AbortSignal): Promise<boolean> {
     const outcome = await this.#tryLogical(database, plugin, signal)
     return outcome.kind === 'rows' || !CANNOT_EXIST.includes(outcome.sqlState ?? '')

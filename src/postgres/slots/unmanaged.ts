@@ -6,7 +6,7 @@ import type { Observation, SlotFact } from '../../ports/postgres-sql.ts'
 import type { SlotSituation } from '../core/wanted-slots.ts'
 import { isAcknowledged, isConfigured } from './gaps.ts'
 
-/** An unmanaged slot may stay unused for as long as the slot of an absent member may retain WAL. */
+/** How long an unmanaged logical slot may stay unused before it is dropped: as long as the slot of an absent member may retain WAL. */
 export function unusedLimitMs({ memberSlotsTtlMs, ttlMs }: ClusterSettings): number {
   return Math.max(memberSlotsTtlMs, ttlMs)
 }
@@ -27,7 +27,10 @@ export class UnmanagedSlots {
   #expired: readonly string[] = []
   #isPrimary = true
 
-  /** Slots that this agent has seen in `slots`. A DBA who removes the entry asks for the drop. */
+  /**
+   * Slots that this agent has seen in the configuration's `slots`. They are not treated as unmanaged, because a DBA who removes an entry wants its
+   * slot dropped.
+   */
   get configured(): ReadonlySet<string> {
     return this.#configured
   }

@@ -13,15 +13,18 @@ import { type SlotSituation, wantedSlots } from '../core/wanted-slots.ts'
 import { type GapFacts, isAcknowledged } from './gaps.ts'
 
 /*
- * A primary records its slots once per cycle, and may fail before that. Its successor learns of such a slot from the
- * configuration, from a copy on another standby, or from the former primary when that returns.
+ * A primary records its logical slots in the DCS once per cycle, so it may fail before it has recorded a new slot. Its successor learns of such a
+ * slot from the configuration, from a copy on another standby, or from the former primary when that returns.
  */
 
-/** The timeline of a presumed slot's record. It is below that of any promoted server, so the record is judged like one that the last primary left. */
+/**
+ * The timeline in the record of a slot that the last primary is only presumed to have had. It is below that of any promoted server, so the record is
+ * judged like one that the last primary left.
+ */
 const BEFORE_PROMOTION = timeline(1)
 
 /**
- * Adds the slots that the last primary may have had without a record. That is done only while the DCS key `status` is still that primary's.
+ * Adds the slots that the last primary may have had without a record. That is done only until this member has written the DCS key `status` itself.
  * @param dropped names that once had a record: if the record is gone, the slot was dropped on purpose
  */
 export function withPresumed(known: SlotRecords, situation: SlotSituation, dropped: ReadonlySet<string>): SlotRecords {

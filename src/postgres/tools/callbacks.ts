@@ -42,7 +42,7 @@ interface Running {
   readonly identity: ProcessIdentity | null
 }
 
-/** One command at a time. A new one ends the running one; of those that wait only the latest is kept (spec 9.2). */
+/** Runs one callback at a time. A new callback ends the running one. If several are waiting for that end, only the latest runs (spec 9.2). */
 class CallbackSlot {
   readonly #log: Log
   readonly #ends: 'politely' | 'at once'

@@ -8,7 +8,10 @@ import { readText } from '../files.ts'
 import { majorOf, type ServerVersion } from '../version.ts'
 import type { RunOptions, RunResult } from './command-runner.ts'
 
-/** Keepalives end the connection to a host that has rebooted. Such a host responds again, but sends nothing more on that connection. */
+/**
+ * TCP keepalives end the connection to a source host that has rebooted. Such a host answers pg_isready again, but sends nothing more on the old
+ * connection.
+ */
 const KEEPALIVES = 'keepalives_idle=10 keepalives_interval=5 keepalives_count=22'
 /** An exit code of pg_isready. */
 const NO_RESPONSE = 2

@@ -8,7 +8,7 @@ import { isAcknowledged } from '../slots/gaps.ts'
 export interface GivenUpSlots {
   /** Expendable slots that a primary is about to give up. Invariant: none is touched before the DCS has its gap, so no crash can hide the loss. */
   readonly condemned: readonly string[]
-  /** Logical slots that were dropped here, with the server's position then. */
+  /** Logical slots that were dropped here to free disk space, each with the server's LSN at the time of the drop. */
   readonly dropped: ReadonlyMap<string, Lsn>
 }
 

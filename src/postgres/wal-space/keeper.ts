@@ -63,7 +63,7 @@ type Parts = Pick<Context, 'clock' | 'log' | 'problems' | 'config' | 'commands'>
   readonly sql: Pick<SqlSessions, 'connector' | 'superuserKeywords' | 'checkpoint'>
 }
 
-/** The next check comes before WAL at this rate could use up the free space. */
+/** The highest assumed rate of WAL. The next check of the disk comes before WAL at this rate could use up the free space. */
 const FASTEST_BYTES_PER_MS = 500_000
 const MIN_PAUSE_MS = 250
 const STATEMENT_LIMIT_MS = 5000
@@ -72,7 +72,7 @@ const PAUSES_MS = { first: 1000, most: 30_000 }
 
 const EVICT = 'SELECT pg_terminate_backend(active_pid) FROM pg_replication_slots WHERE slot_name = $1 AND active'
 const DROP = 'SELECT pg_drop_replication_slot($1)'
-/** Unlike a drop, this keeps the slot's `catalog_xmin`, on which the standby's copies of logical slots rely. */
+/** Frees the WAL of a physical slot. Unlike a drop, this keeps the slot's `catalog_xmin`, on which the standby's copies of logical slots rely. */
 const ADVANCE = 'SELECT pg_replication_slot_advance($1, $2::pg_lsn)'
 const EVICTION_MS = 100
 
@@ -92,7 +92,7 @@ export class WalKeeper implements GivenUpSlots {
   /** Repairs that run, or that changed nothing and back off. */
   readonly #repairs = new Map<string, { readonly againAt: Instant | null; readonly failures: number }>()
   #last: WalFacts | null = null
-  /** Since the last check the agent has archived all that it can. With `archive_library` that is nothing. */
+  /** Whether the agent has archived all the WAL that it can since the last check. With `archive_library` it can archive none. */
   #isHandedOver = false
 
   constructor(parts: Parts) {
@@ -230,7 +230,7 @@ export class WalKeeper implements GivenUpSlots {
     void this.#repair(`Writing the reserve ${RESERVE_FILE}`, () => makeReserve(this.#directory, bytes).then(() => null))
   }
 
-  /** The reserve is spent only if that can end the shortage. Otherwise clients would use it up, and leave nothing for a recovery. */
+  /** Releases the reserve if that can end the shortage of space. Otherwise clients would use the space up, and leave nothing for a crash recovery. */
   async #onFullDisk(disk: WalDisk, verdict: WalVerdict | null, watch: WalWatch, isHandedOver: boolean): Promise<void> {
     const cluster = watch.cluster()
     const unarchived = await firstUnarchived(this.#directory, disk)

@@ -4,7 +4,7 @@ import { join } from 'node:path'
 
 /** pg_basebackup and pg_rewind do not copy files with this prefix. */
 export const RESERVE_FILE = 'pgsql_tmp.matriarch_reserve'
-/** Two halves, each enough for a promotion or for the checkpoint that ends crash recovery. */
+/** The size of the reserve in WAL segments. Each half is enough for a promotion or for the checkpoint that ends crash recovery. */
 export const RESERVE_SEGMENTS = 4
 const CHUNK_BYTES = 2 ** 20
 
@@ -17,7 +17,7 @@ export async function makeReserve(directory: string, bytes: number): Promise<voi
   await shrinkReserve(directory, 0)
   const file = await open(join(directory, RESERVE_FILE), 'wx', 0o640)
   try {
-    // Zeros would take no room on a file system that compresses.
+    // The bytes are random, because zeros would take no room on a file system that compresses.
     for (let written = 0; written < bytes; written += CHUNK_BYTES) await file.writeFile(randomBytes(CHUNK_BYTES))
   } finally {
     await file.close()

@@ -51,7 +51,7 @@ export interface WalVerdict {
   /** What retains the most WAL. The last checkpoint and `wal_keep_size` are candidates only when room is short. */
   readonly holder: Holder | null
   readonly heldBytes: number
-  /** The WAL that `holder` retains has used up a third of the room that there was. */
+  /** Whether the WAL that `holder` retains has used up a third of the room that WAL would otherwise have. */
   readonly isFilling: boolean
   readonly giveUp: readonly SlotHolder[]
   readonly needsCheckpoint: boolean

@@ -10,7 +10,7 @@ export interface RetainingSlot {
   readonly isActive: boolean
   /** The slot is temporary, or a copy that PostgreSQL synchronizes, so the agent cannot change it. */
   readonly isServers: boolean
-  /** Commits or logical consumers of this server wait for it. */
+  /** Whether commits or logical consumers of this server wait for the standby that uses this slot. */
   readonly isAwaited: boolean
 }
 

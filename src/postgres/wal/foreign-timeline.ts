@@ -8,8 +8,9 @@ import type { ControlData } from '../../ports/postgres-data.ts'
 type Position = Pick<ControlData, 'checkpointTimeline' | 'checkpointLsn' | 'minRecoveryTimeline' | 'minRecoveryLsn'>
 
 /**
- * A standby takes the newest history file in pg_wal for its target. So those beyond the cluster's timeline are renamed, with their segments.
- * The DCS may be behind, so a timeline stays if the stopped server is on it, or has WAL of it that it can reach: that may hold commits.
+ * Renames the history files in pg_wal that are beyond the cluster's timeline, with their segments, because a standby takes the newest history file
+ * for its target timeline. The DCS may be out of date, so a timeline stays if the stopped server is on it, or has segments of it that its replay can
+ * reach. Those may hold commits.
  * @returns the names of the renamed history files
  */
 export async function setForeignTimelinesAside(wal: string, limit: number, control: Position): Promise<string[]> {

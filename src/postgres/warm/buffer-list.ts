@@ -15,7 +15,7 @@ const OPTIONS = [
   'pg_stat_statements.track=none',
   'citus.enable_ddl_propagation=off',
 ]
-/** A list stays valid for this multiple of the time that its scan took, so that scans take at most 1 % of one core. */
+/** A list of hot blocks stays valid for this multiple of the time that its scan took, so that scans take at most 1 % of one core. */
 const COST_FACTOR = 100
 /** Standbys that ask at about the same time share a list. */
 const SHARED_MS = 30_000

@@ -25,7 +25,7 @@ export const HURRIED: Pace = { bytesPerSecond: 96e6, readsPerSecond: 1500, duty:
 
 const BATCH_RUNS = 16
 const PAUSE_LEAST_MS = 10
-/** Some files are always missing for a moment, until replay has created them. */
+/** The share of hot blocks whose files may be missing without a report. Some files are always missing for a moment, until replay has created them. */
 const MISSING_SHARE = 0.05
 
 export interface Loading {
@@ -43,7 +43,7 @@ export interface Loading {
 interface Plan {
   readonly files: readonly HotFile[]
   readonly bytes: number
-  /** Hot blocks that exist here, or may. */
+  /** The number of hot blocks, without those that are known not to exist on this standby. */
   readonly blocks: number
   readonly obstacle: string | null
 }
@@ -72,7 +72,7 @@ export class PageCache {
     return { ratio: blocks === 0 ? 1 : Math.min(1, this.#warmBlocks / blocks), obstacle }
   }
 
-  /** The bytes that were read in both of the last two rounds. The kernel counts them as memory in use, although no reader needs them. */
+  /** The bytes that were read in both of the last two rounds. The kernel counts them as active memory, although it could evict them. */
   get activeBytes(): number {
     return this.#activeBytes
   }

@@ -40,7 +40,7 @@ FROM pg_filenode_relation($1, $2) relation,
 
 export interface Prewarming {
   readonly clock: Clock
-  /** A superuser's session with `PREWARM_OPTIONS` that logs in only once; without a name, in the agent's own database. */
+  /** Opens a superuser's session with `PREWARM_OPTIONS` that does not reconnect. Without `database` it uses the agent's own database. */
   readonly session: (database?: string) => SqlConnection
   /** Asked before each call. */
   readonly goesOn: () => boolean
@@ -123,7 +123,7 @@ function budget({ clock, signal }: Prewarming): Budget {
   return budgetOf(clock, ANSWER_LIMIT_MS, signal)
 }
 
-/** The shared catalogs belong to no database, and are small. */
+/** The relation of a hot file. The result is empty for a shared catalog, which belongs to no database and is small. */
 function relationOf(file: HotFile): readonly Relation[] {
   const [, tablespace = 1663, database, node, fork = 'main', segment = 0] = RELATION_FILE.exec(file.path) ?? []
   if (database === undefined) return []
@@ -131,7 +131,10 @@ function relationOf(file: HotFile): readonly Relation[] {
   return [{ ...file, database: Number(database), identity, segment: Number(segment) }]
 }
 
-/** The hot blocks of one file, without gaps, as the ranges of each call. @param offset the number of the file's first block */
+/**
+ * Splits the hot blocks of one file into calls of pg_prewarm, and yields the block ranges of each call. No range includes a cold block.
+ * @param offset the number of the file's first block in its relation
+ */
 function* callsFor(entries: Buffer, offset: number): Generator<readonly Range[]> {
   let [ranges, blocks]: [Range[], number] = [[], 0]
   for (const run of runsOf(entries, 0)) {

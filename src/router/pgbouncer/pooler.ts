@@ -48,7 +48,7 @@ export interface HoldOrder {
   readonly limitMs: number
 }
 
-/** The wait for running server logins is this short if the primary is lost, because a login to a lost server never ends. */
+/** How long a hold waits for PgBouncer's running server logins if the primary is lost. It is short, because a login to a lost server never ends. */
 const LOST_LOGINS_MS = 50
 const LOGINS_POLL_MS = 5
 /** For this long after a resume, the pooler retries a failed login at once. */
@@ -77,7 +77,7 @@ export class Pooler {
     this.#deadMan = new DeadMan(config.socket, clock)
   }
 
-  /** The last order to the pooler has failed, or the pooler has stopped since. */
+  /** Whether the last command to PgBouncer has failed, or PgBouncer has stopped since. */
   get isFailing(): boolean {
     return this.#insistence.isFailing || !existsSync(this.config.socket)
   }
@@ -176,7 +176,7 @@ export class Pooler {
         ...pools.map((pool) => Number(pool['maxwait']) * 1000 + Number(pool['maxwait_us']) / 1000 || 0),
       )
     } catch {
-      // The error is not logged here, because the first order to this pooler will report it.
+      // The error is not logged here, because the first command that the router sends to this pooler will report it.
       return 0
     } finally {
       console?.close()

@@ -33,7 +33,7 @@ export async function prepareHerd(store: StoreKind, changes: Partial<ClusterOpti
   })
 }
 
-/** Returns when every member streams and says so. */
+/** Starts the cluster, and returns when `GET /cluster` shows all replicas as streaming. */
 export async function bringUp(cluster: Cluster): Promise<void> {
   chapter(`Three PostgreSQL servers, three agents, ${STORES[cluster.store.kind]}`)
   say(`  Everything runs on this machine, below ${cluster.folder}`)
@@ -44,7 +44,7 @@ export async function bringUp(cluster: Cluster): Promise<void> {
   await settledRows(cluster)
 }
 
-/** Returns the rows of `GET /cluster` once they agree, because what a member publishes may be some seconds old. */
+/** Returns the rows of `GET /cluster` once they show all members healthy on one timeline. What a member publishes may be some seconds old. */
 export async function settledRows(cluster: Cluster): Promise<readonly MemberRow[]> {
   const limitMs = 2000 * TIMING.loopWait
   const agree = (rows: readonly MemberRow[]): boolean =>

@@ -5,7 +5,7 @@ import { bringUp, tellHowToConnect } from './herd.ts'
 import { chapter, memberTable, redraw, styled } from './screen.ts'
 
 const REFRESH_MS = 500
-/** This is long enough to see another member take over first, because the lease of a lost primary lasts 10 s. */
+/** How long a killed member stays off. That is long enough to see another member take over, because the lease of a lost primary lasts 10 s. */
 const OFF_MS = 20_000
 
 /** Shows the members until the signal aborts. A host that the reader has "lost" is switched on again after a while. */
@@ -24,7 +24,7 @@ export async function live(cluster: Cluster, signal: AbortSignal): Promise<void>
   }
 }
 
-/** The command kills the agent and its server together, like a power loss. An agent alone would restart its server. */
+/** Tells the user how to kill the leader's agent and server together, like a power loss. If only the server were killed, its agent would restart it. */
 function howToLose(leader: Member | null): string {
   if (!leader) return '  There is no primary: the replicas wait for its lease to expire.'
   return `  Lose the primary and watch:  kill -9 ${leader.agentPid ?? ''} ${leader.postmasterPid() ?? ''}   (${leader.name})`

@@ -59,12 +59,12 @@ export function progress(text: string): void {
   if (isTerminal) redraw(styled('dim', text))
 }
 
-/** What was drawn stays; the next output comes below it. */
+/** Keeps the text of the last `redraw` on the screen, so that the next output comes below it. */
 export function settle(): void {
   drawn = 0
 }
 
-/** Takes a moving line away. */
+/** Erases the text of the last `redraw` from the terminal. */
 export function clear(): void {
   if (isTerminal && drawn > 0) stdout.write(`\u001b[${drawn}A\u001b[J`)
   drawn = 0

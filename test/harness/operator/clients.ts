@@ -16,8 +16,9 @@ export interface Load {
 /** Connections last this long, like those of an application's pool with a maximum lifetime. */
 const RUN_S = 6
 /**
- * The run is short, because it stays with one pod, which takes new connections for only a few seconds after it has left
- * its Service. Each client has its own thread, because a login that waits would keep the other's transaction open.
+ * The pgbench options for a run that connects for each transaction. The run is short, because it stays with one pod, which takes new connections for
+ * only a few seconds after it has left its Service. Each of the two clients has its own thread, because otherwise a waiting login of one would keep
+ * the other's transaction open.
  */
 const CONNECTING = ['--connect', '--time=1', '--jobs=2']
 

@@ -35,8 +35,8 @@ interface Claim {
 }
 
 /**
- * The part of Kubernetes that runs containers, for some nodes that are all this machine: binds pods to nodes and claims to folders, and
- * does for each pod what a kubelet does.
+ * Simulates Kubernetes nodes, all on this machine. It binds pods to nodes and PersistentVolumeClaims to folders, and does for each pod what a kubelet
+ * does.
  */
 export class Nodes {
   readonly #api: Kubernetes
@@ -171,7 +171,7 @@ export class Nodes {
    * @returns the chosen node, if there is one
    */
   async #bind({ metadata }: PodObject, names: readonly string[]): Promise<readonly string[]> {
-    // A drain evicts right after it has cordoned the node.
+    // The nodes are read again first, because a drain evicts a pod right after it has cordoned the node, and the new pod must not be bound there.
     await this.#beat()
     const podsOn = ({ name }: Node): number => names.filter((one) => one === name).length
     const [node] = this.#nodes

@@ -121,7 +121,7 @@ export class Pod {
     if (closing.aborted || this.#isForsaken) return
     await this.#reportEnd()
     const { uid } = this.#object.metadata
-    // The UID protects a new pod of the same name, which may exist already.
+    // The UID precondition keeps this request from deleting a new pod of the same name, which may exist already.
     const confirmation = { gracePeriodSeconds: 0, preconditions: { uid } }
     await this.#with.api.ask('DELETE', pathOf('pods', this.#object.metadata), confirmation)
   }
@@ -237,7 +237,7 @@ export class Pod {
     })
     const isReady = statuses.every(({ ready }) => ready)
     const text = JSON.stringify(statuses)
-    // The node controller also writes this condition, so the API's value counts, and not our last report.
+    // The node controller also writes the condition Ready, so it is read from the API and not taken from this kubelet's last report.
     const said = this.#latest.status?.conditions?.find(({ type }) => type === 'Ready')?.status === 'True'
     if (text === this.#reported && (said === isReady || performance.now() - this.#reportedAt < 1000)) return
     this.#reportedAt = performance.now()
