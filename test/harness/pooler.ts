@@ -12,7 +12,7 @@ import { until } from './wait.ts'
 const LIMIT_MS = 20_000
 
 export interface PoolerOptions {
-  /** The address at which members that run Patroni announce that they stop. */
+  /** The address at which the router listens, so that members that run Patroni can tell it that they are about to stop. */
   readonly listen?: string
   readonly holdLimitSeconds?: number
   /** The cluster in the other site. */

@@ -2,7 +2,7 @@ import { closeSync, constants, mkdirSync, openSync, readFileSync, rmdirSync, rmS
 import { createServer } from 'node:net'
 import { join } from 'node:path'
 
-/** This lies below the range from which Linux takes the local ports of outgoing connections. */
+/** The default port range lies below the range from which Linux takes the local ports of outgoing connections. */
 const DEFAULT_RANGE = '20000-32000'
 
 /**
@@ -16,7 +16,7 @@ const [low = 0, high = 0] = range.split('-').map(Number)
 /** The unused ports of the block that was claimed last. */
 let left: number[] = []
 
-/** All processes of this machine must share this folder, and suites have temporary folders of their own. */
+/** The folder with the files that claim blocks of ports. All processes of this machine must share it, so it is not a suite's own temporary folder. */
 const CLAIMS = process.env['MATRIARCH_PORT_CLAIMS'] ?? '/tmp'
 
 /** Ports of 127.0.0.1 on which nothing listens, each given out once. `MATRIARCH_PORTS=21000-21999` says where to look. */
@@ -50,7 +50,7 @@ function claimed(claim: string): boolean {
   }
 }
 
-/** Checks again under a lock, because another process may have replaced the stale claim with its own. */
+/** Removes the port claim of a dead process. It checks again under a lock, because another process may have replaced the stale claim with its own. */
 function removeForsaken(claim: string): void {
   const lock = `${claim}.lock`
   mkdirSync(lock)

@@ -14,7 +14,7 @@ export interface ProgramOptions {
   readonly bareEnv?: boolean
   /** The network namespace to run in; needs root. */
   readonly namespace?: string | null
-  /** This applies only together with `namespace`. */
+  /** The host's own disk and boot ID. They are used only together with `namespace`. */
   readonly volume?: Host['volume']
   /** The program may change the addresses of that namespace, as with `AmbientCapabilities=CAP_NET_ADMIN`. */
   readonly isNetAdmin?: boolean
@@ -71,7 +71,10 @@ export async function startProgram(argv: readonly string[], options: ProgramOpti
   }
 }
 
-/** A private mount namespace. It drops its copies of the other hosts' disks, whose memory it would keep allocated. */
+/**
+ * The command prefix that gives a program a private mount namespace with its host's disk and boot ID. The other hosts' disks are unmounted there, or
+ * the namespace would keep their memory allocated.
+ */
 function withVolume({ volume }: ProgramOptions): readonly string[] {
   if (!volume) return []
   const script = `findmnt -rn -t ext4 -o TARGET | grep "^$3/" | grep -Fxv "$1" | xargs -r umount -lcn
@@ -159,7 +162,10 @@ export function worksIn(pid: number, directory: string): boolean {
   return workingDirectory(pid) === directory
 }
 
-/** Processes of PostgreSQL with their data below that folder. A server leaves the process tree of its starter. */
+/**
+ * Processes of PostgreSQL with their data below that folder. They must be searched for, because a server leaves the process tree of the program that
+ * started it.
+ */
 export function serversBelow(folder: string): readonly number[] {
   const pids = readdirSync('/proc').map(Number).filter(Number.isInteger)
   return pids.filter(

@@ -32,7 +32,7 @@ export function stagePrograms(checkout: string, folder: string, user: ServerUser
   }
 }
 
-/** Node from a version manager in root's home cannot be run by others. */
+/** Copies the Node.js binary, because the servers' user cannot run one that a version manager has put into root's home. */
 function copyOfNode(folder: string): string {
   const copy = join(folder, 'node')
   mkdirSync(folder, { recursive: true })

@@ -1,6 +1,6 @@
 import { execFile } from 'node:child_process'
 
-/** A busy machine has been seen to hold such a command up for more than twenty seconds. */
+/** The time limit of a command. It is long, because a busy machine has been seen to delay system commands by more than twenty seconds. */
 const LIMIT_MS = 120_000
 
 /** Runs a system command, with optional input such as a script. @throws with the first line of its stderr */

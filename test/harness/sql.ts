@@ -18,7 +18,7 @@ export interface ServerAddress {
 
 export type Row = Readonly<Record<string, unknown>>
 
-/** The client's own limit ran out: the server has refused nothing. */
+/** The client's own timeout has expired, without any error from the server. */
 export class GivenUp extends Error {}
 
 /** One connection to one server. A query that misses its limit ends the connection. */

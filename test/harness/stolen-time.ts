@@ -4,7 +4,7 @@ const EVERY_MS = 2000
 
 /** How much of its processors' time a virtual machine did not get because its host gave it to others. */
 export interface TheftWatch {
-  /** The greatest share of any two seconds so far, 0 to 1. */
+  /** The highest share of stolen CPU time in any interval of two seconds so far, from 0 to 1. */
   readonly worst: number
   end(): void
 }

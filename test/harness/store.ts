@@ -19,7 +19,7 @@ export interface Store {
   delete(key: string): Promise<void>
   /** Returns the DCS section for the configuration of one more member. @param folder the member's own folder */
   sectionFor(folder: string): Promise<ConfigDocument>
-  /** Makes this member the leader of the embedded Raft, because losing that member is the worst case. */
+  /** Makes this member the leader of the embedded Raft, because losing the Raft leader is the worst case. With another DCS it does nothing. */
   leadFrom(config: ConfigDocument): Promise<void>
   /** How many members must run before the first of them can begin to work. */
   readonly membersNeeded: number

@@ -12,9 +12,8 @@ export interface WrittenCluster extends Pick<Cluster, 'healthy' | 'ended'> {
 const PATIENCE_MS = 2000
 
 /**
- * Clients that write all the time: one at each member, each inserting a row as often as it may. The standbys refuse, so
- * the times of the acknowledged rows show when, where and for how long the cluster could be written to, and whether two
- * members could be at once.
+ * One client for each member, which keeps trying to insert rows there. Standbys refuse the inserts. So the acknowledged rows show when and on which
+ * member the cluster took writes, and whether two members took writes at the same time.
  */
 export class Writer {
   readonly #ledger = new Ledger('ledger', 'seq')

@@ -22,17 +22,20 @@ export interface ClientPlan {
   /** Runs one transaction and records its result. */
   readonly work: (session: Session, node: string) => Promise<unknown>
   readonly everyMs: number
-  /** After this time the client counts a transaction as failed and opens another session. The old one still waits for its answer. */
+  /** After this time the client counts a transaction as failed and opens another session. The old session keeps waiting for the answer. */
   readonly patienceMs: number
   /** Default: `patienceMs`. */
   readonly connectMs?: number
   /** The shortest pause after an error has ended a session. */
   readonly retryMs?: number
-  /** A session ends with its first error by default. It can also outlast a standby's refusals, or serve one transaction. */
+  /**
+   * By default a session ends with its first error. With `kept at a standby` it stays open when a standby refuses the write. With `single use` it
+   * ends after one transaction.
+   */
   readonly session?: 'kept at a standby' | 'single use'
   /** While this holds, the client has no session and sends nothing. */
   readonly isIdle?: () => boolean
-  /** `error` is `null` after a success, and a `GivenUp` when the patience ran out. */
+  /** Called after each attempt. `error` is `null` after a success, and a `GivenUp` if `patienceMs` has passed without an answer. */
   readonly attempted?: (error: Error | null, begunAt: number) => void
   readonly ended?: AbortSignal
 }

@@ -2,7 +2,7 @@ import type { ConfigDocument } from './member.ts'
 import type { Store } from './store.ts'
 import type { ZooKeeperServer } from './zookeeper.ts'
 
-/** The servers of one ZooKeeper ensemble, as one store. Each member speaks to one of them at a time. */
+/** The servers of one ZooKeeper ensemble, as the DCS of a test cluster. Each member uses one of them at a time. */
 export class ZooKeeperStore implements Store {
   readonly kind = 'zookeeper'
   readonly membersNeeded = 1
@@ -57,7 +57,7 @@ export class ZooKeeperStore implements Store {
   /** There is nothing to do, because a member's keys expire with its session. */
   async forget(): Promise<void> {}
 
-  /** There is nothing to do, because no member leads this DCS. */
+  /** There is nothing to do, because only with the embedded Raft is a member also the leader of the DCS. */
   async leadFrom(): Promise<void> {}
 
   /** ZooKeeper does not count requests by type. */

@@ -33,7 +33,7 @@ export interface ZooKeeperServerOptions {
   readonly properties?: readonly string[]
 }
 
-/** Returns the folder that `scripts/zookeeper.mjs` has found, or `null` if there is none. Tests that need it report that. */
+/** Returns the folder that `scripts/zookeeper.mjs` has found, or `null` if there is none. Tests that need ZooKeeper then report that it is missing. */
 export function zooKeeperJars(): string | null {
   const places = [process.env['ZOOKEEPER'], '/usr/share/java', join(CACHE, 'zookeeper/usr/share/java')]
   const found = places.find((place) => place !== undefined && existsSync(join(place, 'zookeeper.jar')))

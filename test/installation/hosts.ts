@@ -9,7 +9,7 @@ import { until } from '../harness/wait.ts'
 /** The limits allow for a busy machine, but keep a hanging command from blocking the other tests forever. */
 const BOOT_MS = 120_000
 const COMMAND_MS = 180_000
-/** This is twice what the hosts were measured to use: 1.6 GB of files, plus their processes. */
+/** The free memory that the hosts require. It is twice what they were measured to use: 1.6 GB of files, plus their processes. */
 const NEEDED_MB = 5000
 
 export interface Outcome {
@@ -20,11 +20,11 @@ export interface Outcome {
 
 /** What a host begins with, and how it starts. */
 export interface Kind {
-  /** The file system. */
+  /** The path of an archive with the host's root file system. */
   readonly archive: string
-  /** A script that changes the tree `$1` first. */
+  /** A script that modifies the unpacked file system, whose path is `$1`, before the host starts. */
   readonly prepare: string
-  /** A script for the first process. */
+  /** The script that the host runs as PID 1. */
   readonly first: string
   /** A command that succeeds when the host is up. With `null`, the caller has to find that out itself. */
   readonly isUp: string | null

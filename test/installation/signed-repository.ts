@@ -5,7 +5,7 @@ import { tmpdir } from 'node:os'
 import { basename, join } from 'node:path'
 
 export interface ThrowawayKey {
-  /** The options that make `npm run repositories` sign with it. */
+  /** The options that make `npm run repositories` sign with this key. */
   readonly options: readonly string[]
   readonly secretFile: string
   readonly publicFile: string
@@ -16,7 +16,7 @@ export interface KeyKind {
   readonly passphrase?: string
 }
 
-/** @param folder is made, and holds the key's files */
+/** Generates a signing key for one test. @param folder is created, and gets the key's files */
 export function throwawayKey(folder: string, { algorithm = 'rsa2048', passphrase = '' }: KeyKind = {}): ThrowawayKey {
   // The path of gpg-agent's socket must be short.
   const home = mkdtempSync(join(tmpdir(), 'gpg-'))

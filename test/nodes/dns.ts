@@ -9,7 +9,9 @@ type Names = ReadonlyMap<string, readonly string[]>
 
 const HEADER_BYTES = 12
 const [FOUND, NO_SUCH_NAME] = [0x8580, 0x8583]
-/** The name of the question, type A, class IN, five seconds to live, four bytes. */
+/**
+ * The start of a DNS answer record: a pointer to the name in the question, type A, class IN, a TTL of five seconds, and a data length of four bytes.
+ */
 const RECORD = [0xc0, HEADER_BYTES, 0, 1, 0, 1, 0, 0, 0, 5, 0, 4]
 
 export function serveNames(plane: ControlPlane): void {

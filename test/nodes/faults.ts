@@ -125,7 +125,7 @@ async function lasting(work: () => Promise<unknown>, heal: () => unknown): Promi
   }
 }
 
-/** Waits until the Service leads to another member alone, and clients write there. @returns that member */
+/** Waits until the Service selects exactly one pod other than `old`, and clients write there. @returns that pod */
 export async function replaced(scene: Scene, old: Pod): Promise<Pod> {
   const successor = await scene.until(`the Service leads to the successor of ${old.metadata.name}`, () => {
     const [first, ...others] = scene.behind(CLUSTER)

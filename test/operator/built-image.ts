@@ -1,4 +1,4 @@
-// Builds the Containerfile with Debian's buildah. No container engine runs it: the stand-in kubelet gives pods its file system.
+// Builds the Containerfile with Debian's buildah. No container engine runs it: the simulated kubelet gives the image's file system to the pods.
 import { execFile } from 'node:child_process'
 import { cpSync, mkdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -13,7 +13,10 @@ const LIMIT_MS = 30 * 60_000
 const BASE = 'localhost/base'
 export const IMAGE = 'localhost/matriarch'
 
-/** Debian has one major version and no pgvector, and WAL-G would come from the internet. */
+/**
+ * The build arguments for a build from Debian's mirror alone. Debian has only PostgreSQL 15 and lacks pgvector, and WAL-G is left out because it
+ * would come from the internet.
+ */
 export const ARGUMENTS = {
   SOURCE: 'debian',
   MAJORS: '15',

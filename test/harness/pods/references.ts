@@ -44,7 +44,10 @@ export class References {
     return values
   }
 
-  /** The lab has its own variables for the API server, whose Service nothing forwards here. */
+  /**
+   * The environment variables that describe the namespace's Services. The Service `kubernetes` is left out, because the lab sets its own variables
+   * for the API server.
+   */
   async #serviceLinks(): Promise<Record<string, string>> {
     const { metadata, spec } = this.#pod
     if (spec.enableServiceLinks === false) return {}
@@ -77,7 +80,10 @@ export class References {
     return folder
   }
 
-  /** A claim that is made again under the same name is empty. A name without a claim is a folder that pods can share. */
+  /**
+   * The folder of a PersistentVolumeClaim. It is named after the claim's UID, so a recreated claim is empty. If no claim has this name, pods that use
+   * the name share one folder.
+   */
   async #claimFolder(name: string): Promise<string> {
     const { metadata } = this.#pod
     const answer = await this.#api.ask('GET', pathOf('persistentvolumeclaims', { ...metadata, name }))

@@ -4,7 +4,7 @@ import { kubernetesProgram } from '../kubernetes.ts'
 import { startProgram } from '../processes.ts'
 import type { KubernetesLab } from './kubernetes-lab.ts'
 
-/** Claims are directories here, without a PersistentVolume. */
+/** The scheduler's volume plugins are disabled, because claims are plain directories here, without a PersistentVolume. */
 const VOLUME_PLUGINS = ['VolumeBinding', 'VolumeZone', 'VolumeRestrictions', 'NodeVolumeLimits']
 
 /** Lets the real kube-scheduler place the pods, by affinity, taints and topology. @returns a function that stops it */

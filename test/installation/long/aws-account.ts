@@ -23,7 +23,7 @@ const APT_GET = `#!/bin/sh
 `
 const STACK_ID = 'arn:aws:cloudformation:test-region-1:000000000000:stack/stack/second'
 
-/** What the template's resources give an instance, on local hosts. See aws-mock.sh. */
+/** A mock AWS account. It gives local hosts what the resources of the CloudFormation template give an EC2 instance. See aws-mock.sh. */
 export class Account {
   /** This host sees the cluster as a client does, and has the `aws` command. */
   readonly client: DebianHost
@@ -46,7 +46,7 @@ export class Account {
     await this.client.do(`mkdir -p /srv/aws/{secrets,volumes,s3/packages}; cd /srv/aws/secrets
       echo ${PASSWORD} > password; echo ${S3_KEYS.id} ${S3_KEYS.secret} > keys`)
     await this.client.do('cat > /srv/aws/s3/packages/matriarch.deb', readFileSync(deb))
-    // A socket file crosses network namespaces.
+    // The S3 server is relayed through a Unix socket file, which the hosts can reach from their own network namespaces.
     this.#relay = createServer((socket) => pipeline(socket, connect(s3.httpsPort, '127.0.0.1'), socket, () => {}))
     this.#relay.listen(this.client.pathFromOutside('/srv/aws/s3.sock'))
     await this.#mockAws(this.client)
@@ -58,7 +58,7 @@ export class Account {
     this.#authority.remove()
   }
 
-  /** Creates a volume for the member, and removes the tag from its other volumes. */
+  /** Creates a volume for the member. Its earlier volumes lose the tag by which an instance finds its volume. */
   async newVolume(member: number): Promise<void> {
     const image = `/srv/aws/volumes/vol-0${this.#volumes.length}`
     this.#volumes.push({ member, image })
@@ -67,7 +67,10 @@ export class Account {
       truncate -s 4G ${image} && echo '${filters}' > ${image}.filters`)
   }
 
-  /** The member's volume gets the stack's ID, as from the template, and an earlier stack has left another beside it. */
+  /**
+   * Adds a leftover volume of an earlier stack with the same name. Only the member's own volume gets the tag with this stack's ID, as in the
+   * template.
+   */
   async addLeftover(member: number): Promise<void> {
     await this.client.do(`cd /srv/aws/volumes; own=${this.volume(member)}.filters
       cp $own vol-00${member}.filters

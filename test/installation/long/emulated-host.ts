@@ -46,7 +46,10 @@ const KERNEL_OPTIONS = [
   'root=/dev/nvme0n1 rootwait rw console=ttyS0 quiet mitigations=off no_timer_check net.ifnames=0',
   `systemd.journald.forward_to_console=1 systemd.log_level=notice systemd.default_timeout_start_sec=${SLOW_MS / 1000}`,
 ]
-/** The guest's leases run in real time, however busy this machine is. Where Linux schedules by session, QEMU has its own. */
+/**
+ * Raises the priority of QEMU, because the guest's leases expire in real time however busy this machine is. If Linux schedules by session
+ * (autogroup), the priority of QEMU's session is raised too.
+ */
 const WITH_PRIORITY = 'test ! -e /proc/self/autogroup || echo -5 > /proc/self/autogroup; exec nice -n -5 "$@"'
 
 export interface Contents {
@@ -103,7 +106,7 @@ export class EmulatedHost {
     return readFileSync(join(this.#folder, 'console'), 'utf8')
   }
 
-  /** A reset ends QEMU, so that its time is known outside. The next call boots from the same disk. */
+  /** Boots the host. A reset of the guest ends QEMU, so that the test can tell when it happened. The next call boots from the same disk. */
   async boot(memoryMb: number): Promise<void> {
     const machine = `-accel tcg -cpu Westmere -m ${memoryMb} -nodefaults -display none -no-reboot -kernel kernel
       -drive id=disk,file=disk,format=raw,if=none,cache=unsafe -device nvme,drive=disk,serial=1 -device virtio-rng-pci

@@ -32,7 +32,7 @@ export async function start(from: DebianHost, host: DebianHost, directory: strin
   await host.do(`${put} && ${stepOf(QUICK_START, '4. Check')[0]?.trim()} && ${enable}`)
 }
 
-/** @returns the leader */
+/** Waits until `matriarchctl list` shows a leader, and all other members as streaming quorum standbys. @returns the leader's name */
 export function settled(at: DebianHost, members: number): Promise<string> {
   return until(`one leads and ${members - 1} vote`, HEAL_MS, async () => {
     const { output } = await at.tryTo('matriarchctl list')
@@ -41,7 +41,7 @@ export function settled(at: DebianHost, members: number): Promise<string> {
   })
 }
 
-/** Runs a `matriarchctl member` command. The Raft group notices a stopped agent within seconds. */
+/** Runs a `matriarchctl member` command. It is retried until the Raft group has noticed a stopped agent, which takes some seconds. */
 export async function changeMembers(at: DebianHost, command: string): Promise<void> {
   await until(command, HEAL_MS, async () => {
     const { status, output } = await at.tryTo(`${command.trim()} --force`)

@@ -15,7 +15,7 @@ export async function install(on: DebianHost, packages: RegExp): Promise<void> {
   await on.do(`dpkg -i ${files.map((name) => `'${name}'`).join(' ')}`)
 }
 
-/** As docs/routing.md says. The router knows only the first hosts. */
+/** Sets up PgBouncer and the router as docs/routing.md says. The router's configuration names only the cluster's original hosts. */
 export async function setUpRouter(app: DebianHost, primary: DebianHost): Promise<void> {
   const { restapi } = parse(await primary.do('cat /etc/matriarch/patroni.yml'))
   await install(app, /^(pgbouncer|libevent|libc-ares)/)

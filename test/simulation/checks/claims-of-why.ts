@@ -1,6 +1,6 @@
 /**
- * Compares the incidents that `why` tells with what happened. An incident may be missing together with the journals that have it, but what
- * is told must be true whichever journals were read.
+ * Compares the incidents that `matriarchctl why` reports with what really happened. An incident may be missing if the journals that record it could
+ * not be read. But whatever is reported must be true, whichever journals were read.
  */
 import { storyText, storyTitle } from '../../../src/diagnostics/incidents/print.ts'
 import { reasonWords, storyTimes } from '../../../src/diagnostics/incidents/reasons.ts'
@@ -15,40 +15,40 @@ export interface Telling {
   readonly stories: readonly Story[]
   /** When the journals were read. */
   readonly at: number
-  /** For each member whose journal was read: the time since which it lacks nothing. */
+  /** For each member whose journal was read: the time since which that journal is complete. */
   readonly wholeSince: ReadonlyMap<string, number>
 }
 
 export interface Past {
   readonly truths: readonly Truth[]
-  /** The members' wall clocks at the time 0 of the truths. */
+  /** The members' wall-clock time at time 0 of the recorded `truths`. */
   readonly epochMs: number
   /** An agent notices a change within this time. */
   readonly cycleMs: number
 }
 
-/** The lock passed to `member`. */
+/** A moment at which the leader lock passed to `member`. */
 interface Taking {
   readonly at: number
   readonly member: string
-  /** The look before it. */
+  /** The last recorded state of the cluster before that moment. */
   readonly before: Truth
 }
 
 interface Facts {
   readonly story: Story
-  /** The times of the story, on the clock of the truths. */
+  /** The times of the reported incident, converted to the clock of the recorded `truths`. */
   readonly from: number
   readonly until: number
   readonly anchorAt: number
   readonly words: string
   readonly past: Past
   readonly takings: readonly Taking[]
-  /** The looks from a cycle before the first time to a cycle after the second. */
+  /** The recorded states of the cluster from one cycle before `from` to one cycle after `to`. */
   readonly around: (from: number, to: number) => readonly Truth[]
 }
 
-/** Returns the change of leader that a story means. */
+/** Returns the real change of leader that a reported incident refers to. */
 function takingOf({ story, anchorAt, takings, past }: Omit<Facts, 'words' | 'around'>): Taking | undefined {
   const own = takings.filter(({ member, at }) => member === story.leaders?.after && at <= anchorAt + past.cycleMs)
   return own.findLast(({ at }) => at <= anchorAt + 500) ?? own[0]
@@ -59,7 +59,7 @@ const CHECKS: Checks<Facts> = {
     const { story, anchorAt, around } = facts
     if (!story.leaders) return
     const { before, after } = story.leaders
-    // A restarted agent takes its own key again.
+    // A restarted agent acquires its own leader key again, which the recorded states do not show as a change of leader.
     if ((before ?? after) === after && around(anchorAt, anchorAt).every(({ holder }) => holder === after)) return
     const taking = takingOf(facts)
     if (!taking) yield `${after} did not take the lock`
@@ -100,7 +100,7 @@ const CHECKS: Checks<Facts> = {
         yield `the agent of ${gap.member} ran throughout its gap`
     const last = truths.findLast(({ at, primaries }) => at < startedAt - epochMs && primaries.length > 0)
     if (!last) return
-    // The last line of a journal can be that much older than the fault.
+    // The reported start may be early by this margin, because the last surviving line of a journal can be that much older than the fault.
     if (last.at > from + REWRITE_MS + UNSYNCED_MS + cycleMs) yield 'there was a primary for long after its start'
     if (!last.primaries.includes(story.subject)) yield `${last.primaries.join()} was the last primary before it`
     const next = truths.find(({ at, primaries, unseen }) => at > last.at && primaries.length + unseen.length > 0)
@@ -113,7 +113,7 @@ const CHECKS: Checks<Facts> = {
     const named = (pattern: RegExp): readonly string[] => [...words.matchAll(pattern)].map(([, name = '']) => name)
     for (const name of named(/agent of (\w+) received a stop signal/g))
       if (!isEver(({ stopped }) => stopped.includes(name))) yield `${name} was not shut down`
-    // In a switchover the agent runs on.
+    // A running agent counts as a clean shutdown too, because in a switchover only PostgreSQL stops.
     for (const name of named(/PostgreSQL of (\w+) was shut down cleanly/g))
       if (!isEver(({ stopped, running }) => stopped.includes(name) || running.includes(name))) yield `${name} crashed`
     for (const name of named(/agent of (\w+) was started/g))
@@ -127,7 +127,7 @@ const CHECKS: Checks<Facts> = {
   },
 }
 
-/** Each false claim is followed by the incident's text. */
+/** Returns the false claims in the output of `why`, each followed by the text of its incident. */
 export function falseStories({ stories, at, wholeSince }: Telling, past: Past): readonly string[] {
   const { truths, epochMs, cycleMs } = past
   const takings = truths.flatMap(({ at, holder }, i): Taking[] => {

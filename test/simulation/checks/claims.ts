@@ -1,6 +1,6 @@
 /**
- * Compares what `status` says with what really happened. A claim may be as old as the age that the screen shows, so it is false only if
- * it was false at every moment of that time. Silence is judged too, but only in a state that has lasted for longer than the agents need.
+ * Compares what `matriarchctl status` says with what really happened. The output shows how old its information is, so a claim is false only if it was
+ * false at every moment of that period. A missing statement is an error too, but only if the state has lasted long enough for the agents to know it.
  */
 import type { Action } from '../../../src/cluster/reports/advice-codes.ts'
 import { exitCode } from '../../../src/diagnostics/status/exit-code.ts'
@@ -8,7 +8,7 @@ import type { ClusterState } from '../../../src/diagnostics/status/state.ts'
 import { commonPoint, includes, sharedUpTo, type WalPosition } from '../pg/wal.ts'
 import { type Checks, during, failed, hasLedLast, isSteady, type Truth, UNKNOWN_END } from './truth.ts'
 
-/** One answer of one member. The times are those of the truths. */
+/** One member's answer to `status`. The times are on the clock of the recorded `Truth` states. */
 export interface Hearing {
   readonly state: ClusterState
   readonly askedAt: number
@@ -19,13 +19,13 @@ export interface Hearing {
 
 interface Facts {
   readonly state: ClusterState
-  /** The truth when the question was asked. The DCS is up only if the asked agent reaches it. */
+  /** The true state when `status` was asked. The DCS counts as up only if the asked agent reaches it. */
   readonly asked: Truth
-  /** The truths from the age that the answer shows until the answer. */
+  /** The true states during the period that the answer may reflect: from its reported age until it was given. */
   readonly recent: readonly Truth[]
   /** Where the WAL of a member ended when it last had a data directory. */
   readonly lastWal: (name: string) => WalPosition | undefined
-  /** The truths after the answer, for as long as an election may take. */
+  /** The true states after the answer, for as long as an election may take. */
   readonly next: readonly Truth[]
   /** The state is older than `ttl` and two cycles, so every agent knows it, and no key of a lost member is left. */
   readonly isLasting: boolean
@@ -54,7 +54,7 @@ const CHECKS: Checks<Facts> = {
     for (const { name, receivedBehind } of state.members)
       if (reachable.includes(name) && streaming.includes(name) && receivedBehind === null)
         yield `${name} tells how much WAL it has`
-    // Every member that runs can be asked, and the keys of the others have expired.
+    // The remaining checks apply only if every running member can be asked. The keys of the other members have expired by now.
     if (!running.every((name) => name === holder || (reachable.includes(name) && streaming.includes(name)))) return
     for (const { name, takeover } of state.members)
       if (takeover?.unknown !== undefined) yield `whether ${name} could take over is known`
@@ -67,7 +67,8 @@ const CHECKS: Checks<Facts> = {
       takeover && takeover.unknown === undefined ? [{ name, ...takeover }] : [],
     )
     const able = sure.filter(({ can }) => can)
-    // The commits of a removed cluster count only until its successor opens, which may be within the age of the answer.
+    // A member must lack commits in all recent states. The commits of a removed cluster count only until its successor takes writes, which may have
+    // happened within the age of the answer.
     const lacksCommits = (name: string): boolean =>
       recent.every((one) => one.acknowledged.some((commit) => !has(recent, name, commit)))
     for (const { name, reservation } of able) {
@@ -81,7 +82,7 @@ const CHECKS: Checks<Facts> = {
     if (!isLasting || !isStoreUp || state.settings.paused) return
     if (holder === null && able.length > 0 && isSteady([asked, ...next]))
       yield `${able.map(({ name }) => name).join()} does not take over`
-    // A member that returns meanwhile may bring the votes or the WAL that were missing.
+    // Only the first change of the cluster is judged, because a member that returns meanwhile may bring the votes or the WAL that were missing.
     const winner = next.find((one) => !isSteady([asked, { ...one, streaming }]))?.holder
     if (holder === null && sure.some(({ name, can }) => name === winner && !can)) yield `${winner} takes over`
     const standbys = streaming.filter((name) => reachable.includes(name))
@@ -120,7 +121,7 @@ const CHECKS: Checks<Facts> = {
     for (const [, owner = '', other = ''] of wordsOf(state).matchAll(
       /(\w+) led last, and has at least .*? that (\w+) lacks/g,
     )) {
-      // Only the member itself can tell that its data directory is gone.
+      // For a member that does not answer, its last known WAL counts, because only the member itself could report that its data directory is gone.
       const answers = state.members.some((one) => one.name === owner && one.answers)
       const [more, less] = [answers ? asked.wal.get(owner) : lastWal(owner), asked.wal.get(other)]
       if (!more || (less && (sharedUpTo(less, more.branch) ?? 0) >= more.lsn)) yield `${other} lacks no WAL of ${owner}`
@@ -148,7 +149,7 @@ const CHECKS: Checks<Facts> = {
       const owners = acknowledged.map((commit) =>
         [...wal].flatMap(([one, own]) => (includes(own, commit) ? [one] : [])),
       )
-      // A leader is ahead of its replicas most of the time.
+      // The leader is exempt, because it is ahead of its replicas most of the time.
       const sole = owners.flatMap((names) => (names.length === 1 && names[0] !== holder ? names : []))
       const lost = sole.find((name) => DESTRUCTIVE.includes(action) && (member ?? name) === name)
       if (lost !== undefined) yield `${action} gives up ${lost}, which alone has acknowledged commits`
@@ -173,7 +174,7 @@ function hasDiverged({ wal, primaries: [primary = ''] }: Truth, name: string): b
   return own !== undefined && ofPrimary !== undefined && own.branch !== ofPrimary.branch && !includes(ofPrimary, own)
 }
 
-/** @param lastingMs `ttl` and two cycles */
+/** Whether the cluster's state has been unchanged for so long that every agent knows it. @param lastingMs `ttl` plus two cycles */
 export function isLasting(
   { askedAt, answeredAt, reachable }: Hearing,
   truths: readonly Truth[],
@@ -185,7 +186,7 @@ export function isLasting(
   return isKnown && !first.isOverridden && isSteady(looks)
 }
 
-/** Each false claim is followed by the answer's text. @param lastingMs `ttl` and two cycles */
+/** Returns the false claims in an answer, each followed by the answer's text. @param lastingMs `ttl` plus two cycles */
 export function falseClaims(hearing: Hearing, truths: readonly Truth[], lastingMs: number): readonly string[] {
   const { state, askedAt, answeredAt, reachable } = hearing
   const [asked] = during(truths, askedAt, askedAt)

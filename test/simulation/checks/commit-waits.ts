@@ -22,9 +22,12 @@ export class CommitWaits {
   readonly #world: World
   readonly #host: Host
   readonly #memory: () => Memory
-  /** The cycles in which a commit has waited under empty names. */
+  /** The consecutive cycles in which a commit has waited although `synchronous_standby_names` is empty. */
   #held: Streak | null = null
-  /** The cycles in which this standby was known to need waiting commits after a promotion, and its checkpointer was free. */
+  /**
+   * The consecutive cycles in which this standby could prepare for a promotion: its agent knew that commits would then have to wait for a standby,
+   * and its checkpointer was free.
+   */
   #ready: Streak | null = null
 
   constructor(world: World, host: Host, memory: () => Memory) {
@@ -33,12 +36,15 @@ export class CommitWaits {
     this.#memory = memory
   }
 
-  /** Judges a promotion by the state of the server, because an agent that empties the `sync` key would otherwise excuse itself. */
+  /**
+   * Checks that commits wait for a standby after a promotion. It looks at the server and not at the `sync` key, because an agent that wrongly empties
+   * that key would otherwise pass.
+   */
   step({ kind, what }: JournalEvent): void {
     const commits = this.#host.server.postmaster?.commits
     if (kind !== 'did' || what !== 'promote' || !this.#host.server.isWritable || !commits?.passesStandbys) return
     const standby = this.#otherStandby()
-    // That timeout is the user's limit for a promotion that waits.
+    // With `primary_start_timeout` the user has limited how long a promotion waits, so the check does not apply.
     if (standby === null || 'primary_start_timeout' in this.#world.options.dynamicConfig) return
     this.#world.violations.report(
       'a second copy',

@@ -1,6 +1,6 @@
 /**
- * A DBA who knows nothing but the first item of `status`, and which hosts and disks are gone for good. The DBA takes the first way of that
- * item that is possible, waits, and asks again. To teach the DBA a further action, add it to `STEPS`.
+ * A simulated DBA who knows only the first problem that `status` lists, and which hosts and disks are gone for good. The DBA carries out the first
+ * possible remedy (a `Way`) of that problem, waits, and runs `status` again. To teach the DBA a further action, add it to `STEPS`.
  */
 import { printStatus } from '../../../src/cluster/keys/status.ts'
 import { KEYS, viewFromKeys } from '../../../src/cluster/keys/view.ts'
@@ -21,7 +21,7 @@ import { illness } from './health.ts'
 import type { Inquiry } from './inquiry.ts'
 import { Losses } from './losses.ts'
 
-/** Each round takes between one and three cycles. */
+/** The most rounds of running `status` and following its advice. Each round takes between one and three cycles. */
 const ROUNDS_MAX = 20
 
 interface Night {
@@ -31,7 +31,7 @@ interface Night {
   readonly gone: ReadonlySet<string>
 }
 
-/** Carries out a way. It changes nothing unless it returns `done`. `needless`: what the way asks for is so already. */
+/** Carries out a remedy. It changes nothing unless it returns `done`. `needless` means that what the remedy asks for is already the case. */
 type Step = (night: Night, member: string | null, item: Problem) => Outcome
 type Outcome = 'done' | 'needless' | 'impossible'
 
@@ -41,7 +41,7 @@ const STEPS: { readonly [A in Action]?: Step } = {
   inspect: () => 'done',
   start_host(night, member) {
     const outcome = member === null ? 'impossible' : start(night, member)
-    // The way includes the network to that host, which may be cut at the other end.
+    // If the host runs already, the network is repaired, because the remedy also covers the network to that host.
     return outcome === 'needless' ? best([outcome, mend(night)]) : outcome
   },
   repair_network: mend,
@@ -64,7 +64,7 @@ const STEPS: { readonly [A in Action]?: Step } = {
   reinit,
   repair(night, member, { code }) {
     if (code === 'data_unusable') return mountAgain(night, member)
-    // The text leads to the manual, which has the DBA save and compare the data of such a member before a `reinit`.
+    // For `cannot_rewind` the advice points to the manual, which has the DBA save and compare the member's data and then run `reinit`.
     return code === 'cannot_rewind' ? reinit(night, member) : 'impossible'
   },
   remove_member({ damage: { voters }, gone }, member) {
@@ -72,7 +72,7 @@ const STEPS: { readonly [A in Action]?: Step } = {
     voters.splice(voters.indexOf(member), 1)
     return 'done'
   },
-  /** The survivor founds a Raft group of its own, with the keys that the command writes. */
+  /** Simulates `matriarchctl recover`: the surviving member founds a Raft group of its own, with the keys that the command writes. */
   recover({ world, damage: { voters } }, member) {
     const survivor = world.hosts.get(member ?? '') ?? [...world.hosts.values()].find(({ agent }) => agent)
     if (!survivor?.server.files) return 'impossible'
@@ -141,15 +141,18 @@ function best(outcomes: readonly Outcome[]): Outcome {
   return (['done', 'needless'] as const).find((one) => outcomes.includes(one)) ?? 'impossible'
 }
 
-/** Takes the first possible way. After one that was needless, the DBA knows that its host or disk is not lost, and gives up nothing. */
+/**
+ * Carries out the first possible remedy. If a remedy turns out to be needless, the DBA knows that its host or disk is not lost, and stops before any
+ * later remedy that loses data.
+ */
 function takeWay(night: Night, item: Problem): Way | undefined {
   let isCareful = false
-  // A consequence beneath the item keeps its ways only if they end the outage while the cause lasts.
+  // The remedies of the problem's consequences are tried too. `status` lists those only if they work while the cause lasts.
   for (const way of [item, ...(item.consequences ?? [])].flatMap(({ ways }) => ways)) {
     if (isCareful && way.loses !== null) return undefined
     const outcome = STEPS[way.action]?.(night, way.member, item)
     if (outcome === 'done') {
-      // The screen shows one sentence for several hosts as one way.
+      // `status` shows remedies with the same text for several hosts as one, so all of them are carried out.
       for (const twin of item.ways.filter(({ text, member }) => text === way.text && member !== way.member))
         STEPS[twin.action]?.(night, twin.member, item)
       return way
@@ -159,7 +162,10 @@ function takeWay(night: Night, item: Problem): Way | undefined {
   return undefined
 }
 
-/** With an external DCS, the item of a lost server stays for a day, and no command ends it. The DBA passes over it only while commits succeed. */
+/**
+ * The problem that the DBA works on. With an external DCS, the problem about a lost server stays for a day, and no command ends it. The DBA skips
+ * that problem, but only while commits succeed.
+ */
 function firstItem(night: Night, problems: readonly Problem[]): Problem | undefined {
   const isSettled = ({ member, ways }: Problem): boolean =>
     night.gone.has(member ?? '') && !ways.some(({ action }) => action === 'remove_member')
@@ -179,7 +185,7 @@ export interface Shift {
   readonly misread: (first: Problem) => Problem
 }
 
-/** @returns what went wrong, and a word for each way that was taken */
+/** @returns what went wrong, and a label for each remedy that was carried out */
 export async function followAdvice({
   world,
   damage,
@@ -189,7 +195,7 @@ export async function followAdvice({
 }: Shift): Promise<{ readonly wrong: readonly string[]; readonly judged: readonly string[] }> {
   const down = [...world.hosts.values()].filter(({ isUp }) => !isUp).map(({ name }) => name)
   const night = { world, damage, gone: new Set([...down, ...damage.lostWitnesses].filter(() => rng.chance(0.4))) }
-  // Without any agent, `status` can only say to start one, and one server is always left.
+  // If no agent runs, `status` could only advise starting one, so one is started here. That server is never among those that are gone for good.
   const [spared] = inquiry.agents.length === 0 ? rng.shuffle([...world.hosts.keys()]) : []
   if (spared !== undefined) night.gone.delete(spared)
   if (spared !== undefined) start(night, spared)
@@ -197,7 +203,7 @@ export async function followAdvice({
   const forgotten = new Set<string>()
   const taken: Way[] = []
   const log = [`gone for good: ${[...night.gone].join() || 'nothing'}`]
-  /** The last answer in which no way was possible. */
+  /** The last output of `status` in which no remedy was possible. */
   let screen = ''
   let trouble: string | null = null
   for (let round = 0; round < ROUNDS_MAX && world.violations.found.length === 0; round += 1) {

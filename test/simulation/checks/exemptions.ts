@@ -3,17 +3,20 @@ import type { Scheduler } from '../engine/scheduler.ts'
 /** The harm that an operator can cause by hand, and that no program can prevent. */
 export type Exempted =
   | 'two writers'
-  /** A paused primary runs again before its guard. It must acknowledge nothing that its successor lacks. */
+  /** A primary whose VM was suspended resumes before its lease guard does. It must still acknowledge nothing that its successor lacks. */
   | 'resumed writer'
   | 'lost rows'
   /** A failover may lose more than `maximum_lag_on_failover`. */
   | 'unbounded loss'
-  /** A standby is promoted by hand without its agent, and its checkpointer has been busy since before the pause cleared the placeholder. */
+  /**
+   * Commits may hang on a standby that is promoted by hand without its agent, if its checkpointer has been busy since before the pause cleared the
+   * placeholder.
+   */
   | 'held commits'
   | 'timeline twice'
   | 'mixed histories'
   | 'two clusters'
-  /** The cluster may need an operator who says which copy of the data counts, before it is healthy again. */
+  /** The cluster may need an operator to choose which copy of the data is kept, before it is healthy again. */
   | 'healing alone'
 
 /** The invariants that are suspended for a while, as in a paused cluster or after the DCS was wiped during a partition. */

@@ -23,7 +23,7 @@ import type { World } from '../world/world.ts'
 const ASK_MS = 1500
 const READ_MS = 800
 
-/** @returns the group as its members see it; `null`: the DCS is external */
+/** Simulates the built-in Raft group for `status`. @returns a function that gives the group as its members see it, or `null` if the DCS is external */
 export function standInForRaft(
   world: World,
   voters: readonly string[],

@@ -5,10 +5,13 @@ import type { StoreTree } from '../store/tree.ts'
 import type { World } from '../world/world.ts'
 
 const WINDOW_MS = 10_000
-/** A failed action is retried after 1, 2, 4 and 8 s. The rest of this allowance is for several faults at once. */
+/**
+ * How often an action may always begin within 10 s. A failed action is retried after 1, 2, 4 and 8 s, and the rest allows for several faults at once.
+ */
 const USUAL = 8
 /**
- * Each cycle may make one attempt, and each change of a key that wakes all members adds a cycle. This allows for other events that wake the loop.
+ * An action may also begin once in each cycle, including the cycles that changes of DCS keys cause. This many more attempts are allowed for other
+ * events that wake the loop.
  */
 const BEYOND_CYCLES = 4
 

@@ -10,14 +10,17 @@ import { JournalDisk } from './journals.ts'
 export interface IncidentResult {
   /** The seed, its incident and its cluster. */
   readonly title: string
-  /** The first line of each names the fault. */
+  /** The failed checks. The first line of each text says what is wrong. */
   readonly wrong: readonly string[]
-  /** A word for each thing that was judged. */
+  /** A label for each thing that was checked. */
   readonly judged: readonly string[]
   readonly trace: readonly string[]
 }
 
-/** Plays the incident of one seed, while every member is asked for `status` and `why` at seeded moments. Then the DBA ends it. */
+/**
+ * Plays the incident of one seed, while every member is asked for `status` and `why` at seeded moments. Then the simulated DBA (dba.ts) repairs the
+ * cluster.
+ */
 export async function playIncident(
   number: number,
   { traceLines = 0, misread = (first) => first }: Partial<Pick<Shift, 'misread'> & { traceLines: number }> = {},

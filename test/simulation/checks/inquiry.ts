@@ -23,7 +23,7 @@ const CYCLE_MS = 6000
 /** `ttl` and two cycles. */
 export const LASTING_MS = 30_000
 
-/** Records the truth of a simulated cluster from now on, asks its agents for `status` and `why`, and has the answers judged. */
+/** Records the true state of a simulated cluster from now on, asks its agents for `status` and `why`, and compares their answers with that state. */
 export class Inquiry {
   readonly #world: World
   readonly #damage: Damage
@@ -73,7 +73,8 @@ export class Inquiry {
     const asking = { lost: lost.map((one) => one.name), misaddressed: [...misaddressed] }
     const hadNoView = memory.store.view === null
     const facts = await factsSeenBy(world, teller, this.#group, asking)
-    // These facts would pair the view from before the question with the age of a later read, which the real survey does not.
+    // If the agent first read the DCS during the question, the question is repeated. Otherwise the facts would pair the missing view with the age of
+    // that read, which the real `status` never does.
     if (hadNoView && memory.store.view !== null) return this.status(teller)
     const group = this.#group()
     if (!facts) return group && waitingState({ name, scope: 'forecast', group, at: 0, waitedMs: 0 })
@@ -124,7 +125,7 @@ export class Inquiry {
       holder,
       lastLeader: holder ?? before?.lastLeader ?? null,
       lastPrimary: primaries[0] ?? before?.lastPrimary ?? null,
-      // An agent counts from its second look on, so that no restart falls between two looks.
+      // An agent counts as running only from the second sample that sees it, so that every restart shows in at least one sample.
       running: those(({ agent }) => agent?.process.isRunning && this.#memories.has(agent)),
       stopped: those(({ name }) => this.#lastAgents.get(name)?.isStopping),
       streaming: those(({ server }) => server.postmaster?.receiver.link?.state === 'streaming'),

@@ -1,9 +1,9 @@
 /**
- * Invariant: while a DBA follows the advice, no acknowledged commit is lost that a disk still has, and a failover loses no more than its way
- * said. Commits that an automatic failover gave up before the DBA came do not count.
+ * Invariant: while a DBA follows the advice of `status`, no acknowledged commit is lost that a disk still has, and a failover loses no more than the
+ * advice said. Commits that an automatic failover gave up before the DBA came do not count.
  *
- * A lower bound or "unknown" promises no maximum. Such a way may lose more, but only WAL that the lost leader had not yet published in the
- * DCS, because the screen could have named all the rest. The judge of `status` checks that a lower bound is not too high.
+ * Advice that gives a lower bound or "unknown" as the loss promises no maximum. The failover may then lose more, but only WAL whose position the lost
+ * leader had not yet published in the DCS, because `status` could have reported all the rest. claims.ts checks that a lower bound is not too high.
  */
 import { viewFromKeys } from '../../../src/cluster/keys/view.ts'
 import type { Way } from '../../../src/cluster/reports/problem.ts'
@@ -17,7 +17,7 @@ function raise(commits: Commits, branch: Branch, lsn: number): void {
   commits.set(branch, Math.max(lsn, commits.get(branch) ?? 0))
 }
 
-/** How much of a branch lies in the history of a position. */
+/** The LSN up to which the WAL that ends at `position` includes this branch. */
 function endIn(position: WalPosition | undefined, branch: Branch): number {
   return Math.max(branch.forkLsn, (position && sharedUpTo(position, branch)) ?? 0)
 }
@@ -26,7 +26,7 @@ export class Losses {
   readonly #world: World
   readonly #gone: ReadonlySet<string>
   readonly #acknowledged: Commits = new Map()
-  /** Those of them that were on a disk that is not gone. */
+  /** The newest acknowledged commit of each branch that was on a disk which is not gone for good. */
   readonly #saved: Commits = new Map()
   /** The last failover that the DBA ordered, and the leader's position in the DCS then. */
   #order: { readonly way: Way; readonly publishedLsn: number } | null = null
@@ -48,7 +48,8 @@ export class Losses {
 
   accept(way: Way): void {
     if (way.action !== 'failover' && way.action !== 'recover') return
-    // `recover` needs a DCS that does not answer, so its way cannot know the position. The command shows it before it asks.
+    // `recover` is advised only when the DCS does not answer, so that advice cannot know the leader's position. The command shows it before it asks
+    // for confirmation.
     const publishedLsn = way.action === 'failover' ? viewFromKeys(this.#world.store.tree.keys).status.lastLsn : 0
     this.#order = { way, publishedLsn }
   }

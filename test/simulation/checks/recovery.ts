@@ -86,12 +86,12 @@ function sharedWithNewest({ server: { files } }: Host, hosts: readonly Host[]): 
   return (files && newest && commonPoint(files.position, newest)?.lsn) ?? 0
 }
 
-/** pg_rewind needs a primary. */
+/** Whether the host has diverged from the newest timeline among these voters. It then cannot rejoin without a primary, because pg_rewind needs one. */
 function needsRewind(host: Host, voters: readonly Host[]): boolean {
   return sharedWithNewest(host, [host, ...voters]) !== host.server.files?.position.lsn
 }
 
-/** It can open without a primary, and is not a new copy that may lack what its predecessor had confirmed. */
+/** Whether the host's server can open without a primary, and is not a new copy that may lack commits that the member confirmed with its old data. */
 function isIntact({ server: { files } }: Host): boolean {
   return files !== null && !files.damaged && files.opensAfter === null && files.doubt?.kind !== 'copy'
 }

@@ -21,8 +21,8 @@ export class SingleWriter {
   }
 
   /**
-   * Whether an operator has caused two writers, and the other one has begun a newer timeline than this branch. The commits that the older
-   * one still acknowledges are then unprotected, because the guarantee covers only one writer.
+   * Whether an operator has caused two writers, and one of them is on a newer timeline than this branch. Commits that are still acknowledged on this
+   * branch may then be lost, because the guarantee covers only one writer.
    */
   isOutrun({ timeline }: Branch): boolean {
     if (!this.#exemptions.allows('two writers')) return false

@@ -1,4 +1,7 @@
-/** What really happened in a cluster, as a series of looks. The simulator and the chaos runs each record it, and share the judges that read it. */
+/**
+ * What really happened in a cluster, as a series of samples (`Truth`). The simulator and the chaos runs each record it, and share the checks that
+ * read it.
+ */
 import { lsn } from '../../../src/cluster/wal/lsn.ts'
 import type { WalPosition } from '../pg/wal.ts'
 
@@ -31,7 +34,7 @@ export interface Truth {
   readonly acknowledged: readonly WalPosition[]
 }
 
-/** Returns the looks that enclose a period: the last one before it, those within it, and the first one after it. */
+/** Returns the samples that enclose a period: the last one before it, those within it, and the first one after it. */
 export function during(truths: readonly Truth[], from: number, to: number): readonly Truth[] {
   const first = truths.findLastIndex(({ at }) => at <= from)
   const last = truths.findIndex(({ at }) => at >= to)
@@ -43,7 +46,7 @@ export function hasLedLast({ lastLeader, lastPrimary }: Truth, name: string | nu
   return name !== null && (name === lastLeader || name === lastPrimary)
 }
 
-/** Whether no primary, lock, agent, data directory, stream or DCS has come or gone in these looks. */
+/** Whether nothing changes across these samples: no primary, lock, agent, data directory, replication stream or DCS has come or gone. */
 export function isSteady(truths: readonly Truth[]): boolean {
   const [first, ...others] = truths
   const same = (a: readonly string[], b: readonly string[]): boolean =>

@@ -13,7 +13,7 @@ export function votersOf({ primary }: Stage): readonly string[] {
   return state?.armed ? state.voters : []
 }
 
-/** The timeout that stands in for the configured one, in seconds. */
+/** The fallback timeout in seconds that the primary uses instead of the configured `fast_failover_timeout`, or `null` if it uses none. */
 export function fallbackOf({ primary }: Stage): number | null {
   const state = primary?.agent?.fastFailover.state()
   return state?.armed ? (state.fallback?.timeout ?? null) : null
@@ -58,7 +58,7 @@ export function restartAgent({ world }: Stage, host: Host): void {
   world.startAgent(host)
 }
 
-/** With these settings every window of the protocol is longer than a promotion, and the DCS lease does not expire meanwhile. */
+/** With these settings every waiting period of the fast failover protocol is longer than a promotion, and the DCS lease does not expire meanwhile. */
 const SLOW: JsonObject = { ttl: 150, retry_timeout: 60, fast_failover_timeout: 10 }
 const WATCH_MS = 30_000
 
@@ -67,7 +67,7 @@ const slow = (play: Incident['play']): Incident => ({
   play: (stage) => play(stage).then(() => stage.run(WATCH_MS)),
 })
 
-/** The old primary reaches a voter again after the revocation, but not the DCS. */
+/** An incident in which the old primary is cut off until a replica takes writes, and then reaches the replicas again, but not the DCS. */
 const returns = (meanwhile: (stage: Stage, successor: Host) => void): Incident =>
   slow(async (stage) => {
     const old = stage.leader
@@ -84,7 +84,7 @@ const returns = (meanwhile: (stage: Stage, successor: Host) => void): Incident =
 const oneVoterLeft = (meanwhile: (stage: Stage, voter: Host) => void): Incident =>
   slow(async (stage) => {
     const [lost = '', left = ''] = replicaNames(stage)
-    // Without the tag, the race would be left to this voter, which has more WAL and still sees the primary.
+    // Without `nofailover`, the other replica would leave the election to this voter, which has more WAL and still sees the primary.
     stage.host(left).tags = { nofailover: true }
     cutFrom(stage, stage.leader, [STORE, lost])
     await stage.run(7500)
@@ -96,7 +96,7 @@ export const FIVE = ['a', 'b', 'c', 'd', 'e']
 /** Splits five members so that the primary keeps `kept` voters. They and the primary reach neither the DCS nor the other voters. */
 async function split(stage: Stage, kept: number): Promise<void> {
   const names = replicaNames(stage)
-  // Without the tag, the race would wait for their answers.
+  // Without `nofailover`, the other replicas would wait in the election for answers from these voters.
   for (const host of stage.standbys.slice(0, kept)) host.tags = { nofailover: true }
   await stage.run(12_000)
   for (const host of [stage.leader, ...stage.standbys.slice(0, kept)])

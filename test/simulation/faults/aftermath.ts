@@ -17,9 +17,8 @@ export function putRight(world: World): void {
 }
 
 /**
- * Orders a failover to the best copy, as the operator on call would, even if that member's tags forbid it. The members stand back when
- * nothing shows that any of them has enough WAL: the DCS was restored or wiped, a disk was lost, or all lag by more than
- * `maximum_lag_on_failover`.
+ * Orders a failover to the best copy, as the operator on call would, even if that member's tags forbid it. The members elect no leader when nothing
+ * shows that any of them has enough WAL: the DCS was restored or wiped, a disk was lost, or all lag by more than `maximum_lag_on_failover`.
  * @returns whether there was a failover to order
  */
 export function sayWhichCopyCounts(world: World): boolean {

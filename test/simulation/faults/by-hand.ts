@@ -30,7 +30,7 @@ export async function restoreByHand(scene: Scene): Promise<void> {
   const backup = { ...copiedDataFiles(files, files.position), standbySignal: false, synchronousStandbyNames }
   world.writer.write(server, rng.int(1e4, 1e7))
   await world.run(rng.between(1000, 5000))
-  // After a resume any other agent could win the election, so a DBA who will not wait stops them all.
+  // If the pause ends before the restore does, any other agent could win the election. So a DBA who resumes early stops all of them first.
   const resumesEarly = rng.chance(0.3)
   const stopped = standbysOf(scene, host).filter(() => resumesEarly || rng.chance(0.6))
   for (const one of [host, ...stopped]) await stopByHand(world, one)
@@ -71,7 +71,7 @@ export async function promoteByHand(scene: Scene): Promise<void> {
   const host = rng.pick(candidates)
   world.trace.add(host.name, '!!! the DBA promotes it')
   const hadPlaceholder = world.options.dynamicConfig['synchronous_mode_strict'] || world.hosts.size > 2
-  // Only a restart could take the placeholder from this checkpointer, and a paused agent restarts nothing.
+  // Commits may then hang: only a restart could make this busy checkpointer drop the placeholder, and a paused agent restarts nothing.
   if (hadPlaceholder && busyBeforePause.includes(host) && isBusy(host))
     world.exemptions.allow('held commits', world.scheduler.now + writesBoundMs(world))
   if (rng.chance(0.3)) killAgent(world, host, false)

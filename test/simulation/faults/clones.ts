@@ -37,7 +37,7 @@ export function startClone(world: World, original: Host): Host {
 
 export function removeClone(world: World, clone: Host): void {
   world.trace.add(clone.name, '!!! the clone is removed')
-  // It has stood in for an original that was away, so its disk may have commits that are now destroyed.
+  // If the clone has acted as the member while the original was away, its disk may have commits that are now destroyed.
   if (clone.hasHadItsName) world.handsIn(['lost rows', 'healing alone', 'timeline twice'])
   crashHost(world, clone)
   world.around.servers.delete(clone.name)

@@ -14,8 +14,8 @@ const SETTLE_MS = 25_000
 const POWER_OFF_MS = 60_000
 
 /**
- * The primary of a healthy cluster fails while nothing else is wrong, so more is asked than among random faults: a successor must
- * appear, and must have all the WAL that any standby had. The primary stays away, or returns at once with an older disk.
+ * The primary of a healthy cluster fails while nothing else is wrong. So the checks are stricter than with random faults: a successor must appear,
+ * and must have all the WAL that any standby had. The primary stays away, or returns at once with an older disk.
  */
 export async function drill(scene: Scene, boundMs: number): Promise<void> {
   const { world, rng } = scene
@@ -24,7 +24,7 @@ export async function drill(scene: Scene, boundMs: number): Promise<void> {
   const { files } = primary?.server ?? {}
   if (!primary || !files || world.remote) return
   if (rng.chance(1 / 3)) {
-    // Among random faults the primary's host usually returns before the others have elected.
+    // The power failure is played here too, because with random faults the primary's host usually returns before the others have elected a leader.
     const restorePower = powerFailure(scene)
     await world.run(POWER_OFF_MS)
     return restorePower?.()
@@ -58,7 +58,7 @@ function hasSuccessor({ world }: Scene, standbys: readonly Host[], best: WalPosi
   return hasVoters && standbys.some(mayLead) && status.lastLsn - best.lsn <= maximumLagOnFailover
 }
 
-/** In strict mode a leader without any possible standby stays read-only. */
+/** The new primary. In strict mode a leader without any possible standby stays read-only, and counts as the successor all the same. */
 function successorOf(world: World): Host | null {
   const holder = holderOf(world)
   const isAlone = [...world.hosts.values()].every((host) => host === holder || !host.isUp || isNosync(host.tags))

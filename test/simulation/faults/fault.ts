@@ -92,7 +92,7 @@ export function holderOf(world: World): Host | undefined {
   return world.hosts.get(world.store.tree.keys.get(KEYS.leader)?.text ?? '')
 }
 
-/** In a standby cluster this is the standby leader. */
+/** The host whose server takes writes or, in a standby cluster, the standby leader. */
 export function primaryOf(world: World): Host | null {
   if (world.remote) return holderOf(world) ?? null
   return [...world.hosts.values()].find((host) => host.server.isWritable) ?? null

@@ -29,8 +29,8 @@ export const powerFailure: Fault = (scene) => {
 }
 
 /**
- * The primary's virtual machine is paused, and its PostgreSQL resumes before its guard, as it does when the clock stood still.
- * A standby may be without the DCS meanwhile, so that it does not learn of the successor.
+ * The primary's virtual machine is suspended. Afterwards its PostgreSQL runs before its lease guard fences, as happens if the VM's clock stood still.
+ * A standby may be cut off from the DCS meanwhile, so that it does not learn of the successor.
  */
 export const hostPaused: Fault = (scene) => {
   const { world, rng } = scene

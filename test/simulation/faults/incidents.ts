@@ -1,6 +1,6 @@
 /**
- * Incidents that the agents cannot end by themselves, or in which `status` and `why` have to choose their words. Each leaves its faults in
- * place, and notes in `Damage` what the simulated world does not know.
+ * Incidents that the agents cannot end by themselves, or that are hard for `status` and `why` to describe correctly. Each leaves its faults in place,
+ * and records in `Damage` the facts that the simulated world does not model.
  */
 import type { JournalDisk } from '../checks/journals.ts'
 import type { Rng } from '../engine/random.ts'
@@ -17,7 +17,7 @@ export interface Damage {
   readonly lostWitnesses: Set<string>
   /** The members whose published REST address is a loopback address. */
   readonly misaddressed: Set<string>
-  /** The members whose data directories are only not mounted, each with a function that mounts it. */
+  /** The members whose data directories are intact but not mounted, each with a function that mounts the directory again. */
   readonly unmounted: Map<string, () => void>
   /** The members whose hosts are cut off, each with a function that repairs its network. */
   readonly cuts: Map<string, () => void>

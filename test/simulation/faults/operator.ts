@@ -53,9 +53,9 @@ export const switchover: Fault = ({ world, rng }) => {
 }
 
 /**
- * This happens only in asynchronous mode, because elsewhere it is an order to lose the commits that the candidate lacks. A candidate
- * outside the failsafe record stands back by itself and names the possible primary. An order would claim that this primary is gone, so the
- * operator checks that first.
+ * An operator requests a failover to a random member. This happens only in asynchronous mode, because in the other modes it would knowingly lose the
+ * commits that the candidate lacks. If the DCS key `failsafe` does not list the candidate, its agent warns that a primary may still run. The operator
+ * then requests the failover only if there is no primary.
  */
 export const manualFailover: Fault = ({ world, rng }) => {
   if (world.isSynchronous) return undefined
@@ -65,7 +65,7 @@ export const manualFailover: Fault = ({ world, rng }) => {
   return undefined
 }
 
-/** What the candidate does not have is lost, at the operator's risk. */
+/** Requests a manual failover to this host. Commits that it lacks are lost, at the operator's risk. */
 export function orderFailover(world: World, to: Host): void {
   world.trace.add(to.name, '!!! a failover to it is ordered')
   world.handsIn(['lost rows'])
@@ -123,7 +123,7 @@ export function setPause(world: World, on: boolean): void {
   writePause(world, on)
 }
 
-/** All invariants stay in force. */
+/** Pauses or resumes the cluster without suspending any invariant. */
 export function writePause(world: World, on: boolean): void {
   const { config } = viewFromKeys(world.store.tree.keys)
   const remembered = [...world.hosts.values()].find((host) => host.dynamicConfig)?.dynamicConfig

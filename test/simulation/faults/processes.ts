@@ -168,7 +168,10 @@ export const syncsSlow: Fault = ({ world, rng }) => {
   }
 }
 
-/** The standby cannot open until it receives the end of that transaction, or a new timeline. */
+/**
+ * A standby restarts during a transaction with many subtransactions. It accepts no connections until it receives the end of that transaction, or a
+ * new timeline.
+ */
 export const restartInLongTransaction: Fault = ({ world, rng }) => {
   const streaming = [...world.hosts.values()].filter(({ server }) => server.postmaster?.receiver.link)
   if (streaming.length === 0 || !primaryOf(world)) return undefined

@@ -8,7 +8,7 @@ import { standbysOf } from './hosts.ts'
 import { cutReplication } from './operator.ts'
 import { bootHost, crashHost, killAgent } from './processes.ts'
 
-/** None of these voids a guarantee, so nothing excuses a cluster that stays down. */
+/** The additional faults. None of them suspends a guarantee, so the cluster must always recover. */
 const OTHER_FAULTS: readonly FaultKind[] = [
   'agent killed',
   'agent frozen',
@@ -37,7 +37,7 @@ export async function faultsDuringRecovery(scene: Scene): Promise<void> {
   await world.run(rng.between(0, ttlMs / 2))
   const own = rng.fork('checkpointer')
   const free = own.chance(0.4) && CATALOGUE['checkpointers busy']({ world, rng: own })
-  // The restartpoints often outlast the old lease, and so the promotion.
+  // The checkpointers stay busy for longer than the old leader's lease, so they are often still busy during the promotion.
   if (free) world.scheduler.after(ttlMs + own.between(0, 20_000), free)
   await loseWithUnsentWal(scene, first)
   const reboot = rng.chance(0.5) ? world.scheduler.after(rng.exponential(15_000), () => bootHost(world, first)) : null

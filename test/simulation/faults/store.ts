@@ -51,8 +51,9 @@ export const sessionLost: Fault = ({ world, rng }) => {
 }
 
 /**
- * A leader that is cut off from the others does not hear that its lock is gone, and goes on until its lease ends. The others wait for that
- * only if they saw it renew a moment ago, which other faults can prevent. A scenario of the museum has that case without this pardon.
+ * Allows two writers and lost rows if the leader is cut off or frozen after its session was lost. Such a leader does not hear that its lock is gone,
+ * and goes on until its lease ends. The others wait for that only if they saw it renew the lock a moment ago, which other faults can prevent. A
+ * scenario in `test/simulation/regressions` tests that wait without this exemption.
  */
 function pardonWhileUnheard(world: World, leader: Host): void {
   const { scheduler, network, hosts } = world
@@ -118,12 +119,12 @@ export const storeRestored: Fault = ({ world, rng }) => {
   return undefined
 }
 
-/** How long before it gets the lock a member may have asked the others. */
+/** The longest time from a member's questions to the other members until it gets the lock. */
 const ELECTION_MS = 5000
 
 /**
- * After a restore only the members know what has happened since the snapshot. A member that is about to lead and cannot ask all others may
- * have no sign of it. The pardon ends when the cluster has been healthy for one `ttl`.
+ * Suspends invariants if a member is elected after a restore of the DCS without having reached all other members. Only the members know what has
+ * happened since the snapshot, so such a member may have no sign of it. The watch for this ends when the cluster has been healthy for one `ttl`.
  */
 function pardonBlindElection(world: World): void {
   const { scheduler, network, store } = world

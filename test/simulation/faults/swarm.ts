@@ -34,7 +34,10 @@ const SELDOM: ReadonlySet<FaultKind> = new Set([
   'guard broken',
 ])
 
-/** These come with a DCS, with an option, from a random stream of their own, or in `faultsDuringRecovery`. */
+/**
+ * Faults that the general draw leaves out. They depend on the kind of DCS or on an option, use a random stream of their own, or occur only in
+ * `faultsDuringRecovery`.
+ */
 const NOT_DRAWN: ReadonlySet<FaultKind> = new Set([
   'session lost',
   'member cloned',

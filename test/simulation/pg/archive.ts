@@ -7,7 +7,7 @@ export const ARCHIVE_EVERY_MS = 20_000
 
 /** The WAL archive of a cluster. Every primary writes to it, and standbys with a `restore_command` read from it. */
 export class Archive {
-  /** A timeline is here from its history file on, and then up to the end of its last finished segment. */
+  /** How far each branch is archived. A branch has an entry once its history file is archived, and the LSN is the end of its last finished segment. */
   readonly #ends = new Map<Branch, Lsn>()
 
   store({ branch, lsn }: WalPosition): void {

@@ -12,7 +12,10 @@ interface Others {
   readonly names: ManagedNames
 }
 
-/** The agent's own receiver, with the real rule for when it runs. It confirms the flushed WAL at each look instead of streaming it. */
+/**
+ * Simulates the replication connection by which the agent releases waiting commits on its own server. The real code decides when it runs. It confirms
+ * the flushed WAL at each poll instead of streaming it.
+ */
 export class SimCommitRelease {
   readonly #local: Local
   readonly #others: Others

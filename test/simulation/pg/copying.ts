@@ -11,7 +11,7 @@ import { duration } from './surroundings.ts'
 import { type Branch, commonPoint, FIRST_LSN } from './wal.ts'
 
 const LOOK_MS = 500
-/** Single-user recovery ends the WAL segment. Like the rows of the model, this is smaller than the real one. */
+/** The WAL that single-user recovery skips when it switches to a new segment. It is smaller than in reality, as all amounts of WAL in the model are. */
 const SEGMENT_REST_BYTES = 40_000
 
 /** Whether a client on this host can use that server now. */

@@ -31,7 +31,7 @@ export interface DataFiles {
   upstream: string | null
   /** `primary_slot_name` is set. */
   usesSlot: boolean
-  /** The agent's note in the data directory. */
+  /** The agent's marker that this member's WAL may be incomplete. */
   doubt: WalDoubt | null
   synchronousStandbyNames: string
   /** The highest timeline whose history file is known here. */

@@ -1,4 +1,4 @@
-// What must hold after each step.
+// The checks that must pass after each step of the lifecycle test (docs/development/life.md).
 import assert from 'node:assert/strict'
 import { assertRows, commits, reconnects } from './ledger.ts'
 import { eventually, type Life } from './life.ts'

@@ -1,4 +1,4 @@
-// The tasks that replace the data directories.
+// The administration tasks of the lifecycle test that replace the data directories, such as a PITR or a major upgrade.
 import assert from 'node:assert/strict'
 import { parse } from 'yaml'
 import type { ClusterState } from '../../../../src/diagnostics/status/state.ts'
@@ -32,7 +32,8 @@ export async function pitr(life: Life): Promise<void> {
   for (const { servers } of life.state.sites) {
     const { output } = await life.host(servers[0] ?? '').tryTo('matriarchctl status --json')
     const { problems }: ClusterState = JSON.parse(output)
-    // A member that cannot read all of its WAL cannot tell whether the PITR has undone all of it.
+    // A report of diverged commits with an incomplete count is allowed: a member that cannot read all of its WAL cannot tell whether the PITR has
+    // undone all of it.
     const counted = problems.filter(({ text }) => !text.includes('the count is incomplete'))
     assert.doesNotMatch(JSON.stringify(counted), /has to repeat these writes/)
   }
@@ -58,7 +59,10 @@ async function followRestore(life: Life, standby: Site): Promise<void> {
   await life.typeOnAll(servers, await withDataDir(life, at, 'rm -r DATA_DIR.before-restore'))
 }
 
-/** Up to the decision between `finish` and `back`. The seed says whether a standby cluster follows before it. */
+/**
+ * Runs an upgrade in place up to the point where the DBA chooses `finish` or `back`. The seed decides whether a standby cluster is upgraded before
+ * that choice.
+ */
 async function upgradeInPlace(life: Life): Promise<{ readonly at: string; readonly hasFollowed: boolean }> {
   const { cluster, servers } = life.active
   const at = life.random('upgrade').pick(servers)

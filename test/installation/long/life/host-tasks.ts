@@ -1,4 +1,4 @@
-// The first day, and the tasks that change hosts and their secrets.
+// The tasks of the lifecycle test that install the cluster, and that change its hosts and their secrets.
 import assert from 'node:assert/strict'
 import { randomUUID } from 'node:crypto'
 import { parse } from 'yaml'
@@ -11,7 +11,7 @@ import { leaderOf } from './replication.ts'
 export const FILE = '/etc/matriarch/patroni.yml'
 const withAddress = (name: string): string => `${name}=${addressOf(name)}`
 
-/** @param command names the manual's second site */
+/** Replaces the hosts of the manual's second site in `command` with these servers. */
 export const forServers = (command: string, servers: readonly string[]): string =>
   adapted(command, { [WEST.map(withAddress).join(' ')]: servers.map(withAddress).join(' ') })
 
@@ -41,7 +41,7 @@ export async function setUpBackups(life: Life): Promise<void> {
   await life.host(at).do(`ls ${location}/archive/*/*/${segment.slice(0, 8)}.history`)
 }
 
-/** The CA is on a database host only while a command needs it. */
+/** Copies the CA to the host `at` for the duration of `act`. The CA is on a database host only while a command needs it. */
 export async function withCa(life: Life, at: string, act: (ca: string) => Promise<unknown>): Promise<void> {
   const { ca } = life.state
   await life.copy('app', at, ca)
@@ -78,7 +78,7 @@ export async function passwords(life: Life): Promise<void> {
     ({ password, next }) => `-e s/${password}/${next}/`,
   )
   life.state.rowsWithOldPasswords = (await commits(life)).length
-  // The pattern includes other-site.yml.
+  // The pattern `*.yml` also matches other-site.yml, which has passwords too.
   await life.typeOnAll(life.servers, `sed -i ${edits.join(' ')} /etc/matriarch/*.yml`)
   const alter = inText('security', "ALTER ROLE postgres PASSWORD '...'")
   for (const { username, next } of roles)
@@ -123,11 +123,11 @@ export async function replaceHost(life: Life): Promise<void> {
   await join(life, site, adapted(replace, { '192.0.2.11': addressOf(old) }))
 }
 
-/** @param command of `member`, with the manual's new host */
+/** Adds a spare host to the site. @param command a `matriarchctl member` command from the manual, which names the manual's new host */
 async function join(life: Life, site: Site, command: string): Promise<void> {
   const [name = '', ...spares] = life.state.spares
   const at = life.random('member').pick(site.servers)
-  // A person types more slowly than the Raft group notices a stopped agent.
+  // The command is retried, because it fails until the Raft group has noticed a stopped agent. A person would not type fast enough to see that.
   await withCa(life, at, (ca) => {
     const own = adapted(command, { 'db4=192.0.2.14': withAddress(name), orders: ca })
     return eventually('the member command succeeds', () => life.type(at, own, 'y\n'), 15_000)

@@ -1,4 +1,4 @@
-// The hosts of a life. Their packages are installed once, in the file system that they share.
+// The hosts of the lifecycle test. Their packages are installed once, in the file system that they share.
 import { dirname, join } from 'node:path'
 import { companionsBin } from '../../../../scripts/provision/companions.ts'
 import { postgresBin } from '../../../../scripts/provision/postgres.ts'
@@ -17,14 +17,17 @@ export function addressOf(name: string): string {
   return name === 'app' ? '192.0.2.100' : `192.0.2.${name.startsWith('db') ? 1 : 2}${name.at(-1)}`
 }
 
-/** Debian 12 has no later PostgreSQL, and no pgBackRest for it. Those of Debian 13 run only from the path of their download. */
+/**
+ * The paths of the newer PostgreSQL and of a pgBackRest that supports it. Debian 12 has neither, so they come from Debian 13, and run only from the
+ * directory into which they were downloaded.
+ */
 function laterSoftware(): { readonly postgres: string; readonly pgbackrest: string; readonly roots: string[] } {
   const [postgres, companions] = [dirname(postgresBin(NEW_MAJOR)), companionsBin('trixie')]
   const roots = [join(postgres, '../../../..'), dirname(companions)]
   return { postgres, pgbackrest: join(companions, 'pgbackrest'), roots }
 }
 
-/** Stands in for `apt-get install`. */
+/** A shell command that makes the newer PostgreSQL and pgBackRest available on a host, in place of `apt-get install`. */
 export function laterInstallation(): string {
   const { postgres, pgbackrest } = laterSoftware()
   return `ln -sfn ${postgres} /usr/lib/postgresql/${NEW_MAJOR} && ln -sf ${pgbackrest} /usr/bin/pgbackrest`

@@ -67,7 +67,7 @@ export async function commits(life: Life): Promise<readonly Row[]> {
   })
 }
 
-/** An open session would hide a wrong certificate, password or rule. */
+/** Logs in anew as the application does, because its open session would hide a wrong certificate, password or pg_hba rule. */
 export async function reconnects(life: Life): Promise<void> {
   await life.host('app').do(`${PSQL} "$(cat connection)"`, 'SELECT')
 }

@@ -1,4 +1,4 @@
-// The state of a cluster's life so far, and the methods that act on its hosts.
+// The state of the cluster in the lifecycle test (docs/development/life.md), and the methods that act on its hosts.
 import assert from 'node:assert/strict'
 import { sleep } from '../../../harness/wait.ts'
 import { Rng } from '../../../simulation/engine/random.ts'
@@ -54,7 +54,7 @@ export class Life {
     return this.state.sites.flatMap(({ servers }) => servers)
   }
 
-  /** The choices of the present step, which the seed and its position decide. */
+  /** A random generator for one choice in the present step. It depends only on the seed, the number of the step and `purpose`. */
   random(purpose: string): Rng {
     return new Rng(`${this.seed}/${this.state.steps.length}/${purpose}`)
   }
@@ -85,7 +85,7 @@ export class Life {
     await this.host(to).do('base64 -d | tar -x', await this.host(from).do(`tar -c ${paths} | base64`))
   }
 
-  /** Asks PostgreSQL itself. */
+  /** Runs a query directly on the PostgreSQL server of this host. */
   async sql(name: string, query: string, database = 'postgres'): Promise<string> {
     const asPostgres = 'cd /; setpriv --reuid=postgres --regid=postgres --clear-groups env HOME=/'
     return (await this.host(name).do(`${asPostgres} ${PSQL} -d ${database}`, query)).trim()

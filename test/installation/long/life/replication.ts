@@ -8,9 +8,9 @@ interface Server {
   readonly name: string
   readonly isPrimary: boolean
   readonly timeline: number | null
-  /** The address from which it streams. */
+  /** The address of the server from which this one streams. */
   readonly sender: string | null
-  /** Their `sync_state`, by name. */
+  /** The `sync_state` of each standby of this server, by name. */
   readonly standbys: Readonly<Record<string, string>> | null
 }
 
@@ -24,7 +24,10 @@ function ask(life: Life, names: readonly string[]): Promise<readonly Server[]> {
   return Promise.all(names.map(async (name) => ({ name, ...JSON.parse(await life.sql(name, FACTS)) })))
 }
 
-/** One server is the primary, or streams from it if this is the standby cluster. All others stream from that one. */
+/**
+ * Asserts that the site has one leader from which all its other servers stream. The leader is the primary or, in the standby cluster, streams from
+ * the primary. @returns the leader, followed by the replicas
+ */
 export async function streaming(life: Life, site: Site, away: readonly string[]): Promise<[Server, ...Server[]]> {
   const present = (names: readonly string[]): readonly string[] => names.filter((name) => !away.includes(name))
   const servers = await ask(life, present(site.servers))
@@ -48,7 +51,7 @@ export async function leaderOf(life: Life, site: Site, away: readonly string[] =
   return (await eventually(`every member of ${site.cluster} streams`, () => streaming(life, site, away)))[0].name
 }
 
-/** With all members there, `status` must also have no warning left. */
+/** Compares `matriarchctl status` with what the servers report. Unless a member is away, `status` must also show no warning. */
 export async function checkStatus(life: Life, site: Site, away: readonly string[]): Promise<void> {
   const at = life.random(`status ${site.cluster}`).pick(site.servers)
   await eventually(`status on ${at} agrees with PostgreSQL`, async () => {
@@ -70,7 +73,8 @@ export async function checkStatus(life: Life, site: Site, away: readonly string[
       await life.typeOnAll(site.servers, `rm -rf ${directory}`)
     const warnings = problems.filter(({ severity }) => severity !== 'note')
     assert.equal(status, warnings.length > 0 ? 1 : 0)
-    // All hosts share one small disk, on which copies of whole databases appear within minutes.
+    // Warnings that the disk is filling up are ignored, because all hosts share one small disk, on which copies of whole databases appear within
+    // minutes.
     const unexpected = warnings.filter(({ text }) => !/is full in .* at this rate/.test(text))
     if (away.length === 0) assert.deepEqual(unexpected, [])
   })

@@ -1,4 +1,4 @@
-// The tasks of two sites.
+// The tasks of the lifecycle test that involve two sites.
 import assert from 'node:assert/strict'
 import { forServers, powerOff, powerOn, setUpBackups, withCa } from './host-tasks.ts'
 import { addressOf, WEST } from './lab.ts'
@@ -51,7 +51,7 @@ export async function lostSite(life: Life): Promise<void> {
   await eventually('the standby cluster has the rows so far', async () => {
     assert.equal(await life.sql(standbyLeader, `SELECT 1 FROM ledger WHERE id = '${safe.at(-1)?.id}'`, 'shop'), '1')
   })
-  // The link fails first, so the lost site has commits of its own.
+  // The link between the sites is cut first, so that the lost site has commits that the other site lacks.
   for (const name of lost.servers) await life.host(name).do(routes('add'))
   await commits(life)
   await Promise.all(lost.servers.map((name) => powerOff(life, name)))

@@ -1,4 +1,4 @@
-// Runs one step of a life with its checks, and reports its duration or its failure.
+// Runs one step of the lifecycle test with its checks, and reports its duration or its failure.
 import type { Step } from '../../../support/life-plan.ts'
 import { checkAll } from './checks.ts'
 import { pitr, upgrade, upgradeBack } from './data-tasks.ts'

@@ -1,4 +1,4 @@
-// The recovery window that the cluster advertises, tried with a clone.
+// Tests the recovery window that the cluster reports, by cloning the database to a time within it.
 import assert from 'node:assert/strict'
 import { parseWindow } from '../../../../src/cluster/wal/recovery-window.ts'
 import { acknowledged, assertRows, commits, type Row } from './ledger.ts'
@@ -7,7 +7,7 @@ import { adapted, lineOf } from './manual.ts'
 
 export const EXAMPLE_MOMENT = '2026-12-17 17:21:30+00'
 
-/** The rows so far reach the archive, without a wait for `archive_timeout`. @returns them */
+/** Gets all rows so far into the WAL archive, without waiting for `archive_timeout`. @returns those rows */
 async function archived(life: Life, primary: string): Promise<readonly Row[]> {
   const rows = await commits(life)
   const segment = await life.sql(primary, 'SELECT pg_walfile_name(pg_switch_wal())')
@@ -19,8 +19,9 @@ async function archived(life: Life, primary: string): Promise<readonly Row[]> {
 }
 
 /**
- * @param below only earlier positions count, if the window has any
- * @returns the position of a row whose `at` is in the window: its first, its last, or any
+ * Picks a row whose time `at` is in the recovery window: the first such row, the last, or a random one.
+ * @param below only rows before this position in the ledger are picked, if the window has any
+ * @returns the row's position in the ledger, and the row
  */
 export function rowInWindow(life: Life, primary: string, purpose: string, below = 0): Promise<readonly [number, Row]> {
   return eventually('the recovery window reaches the present', async () => {
