@@ -25,7 +25,8 @@ async function restarted(member: TestMember, changes: MemberChanges = {}): Promi
 
 test('an agent that finds a primary running applies its configuration, and keeps its synchronous standbys', async () => {
   const dynamic = { synchronous_mode: true }
-  const first = await herd.primary('node-1', { dynamic })
+  // The next agent removes this empty parameter, which is no change to log.
+  const first = await herd.primary('node-1', { dynamic, parameters: { temp_tablespaces: '' } })
   await first.configuration.setSynchronousStandbyNames('ANY 1 ("node-2")', never)
   await until(async () => (await first.ask('SHOW synchronous_standby_names')) === 'ANY 1 ("node-2")', 'it waits')
   assert.ok(first.log.lines.includes('INFO Assigning synchronous_standby_names to ANY 1 ("node-2")'))

@@ -397,7 +397,8 @@ export class Configuration implements ServerConfiguration {
       const { name, vartype, unit, setting } = replaces
       const [from, to] = [humanForm(vartype, unit, setting), humanForm(vartype, unit, value)]
       const note = action === 'restart' ? ' (restart might be required)' : ''
-      this.#parts.log.info(`Changed ${name} from '${from}' to '${to}'${note}`)
+      // A removed parameter is shown as empty, which says nothing if its value was empty.
+      if (from !== to) this.#parts.log.info(`Changed ${name} from '${from}' to '${to}'${note}`)
       if (action === 'restart') expected[name] = { old_value: from, new_value: to }
     }
     return expected
