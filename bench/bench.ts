@@ -1,23 +1,28 @@
 import { execFileSync } from 'node:child_process'
 import { existsSync, mkdirSync, rmSync } from 'node:fs'
 import { resolve } from 'node:path'
-import { isDeepStrictEqual } from 'node:util'
+import type { End } from '../test/chaos/gray-faults.ts'
+import type { Machine } from '../test/chaos/machine.ts'
+import { stateDirOf } from '../test/chaos/quick-start.ts'
+import { World } from '../test/chaos/world.ts'
 import { buildRelease } from '../test/harness/checkouts.ts'
 import { Cluster } from '../test/harness/cluster.ts'
-import type { Disk } from '../test/harness/disk.ts'
 import { armedPrimary } from '../test/harness/fast-failover.ts'
+import { signalHost } from '../test/harness/host-processes.ts'
 import type { ConfigDocument, Member, Timing } from '../test/harness/member.ts'
-import type { Network } from '../test/harness/network.ts'
 import { Patroni } from '../test/harness/patroni.ts'
-import { Pooler } from '../test/harness/pooler.ts'
+import { RaftGroup } from '../test/harness/raft-group.ts'
+import { asUser, serverUser } from '../test/harness/server-user.ts'
+import type { ServerAddress } from '../test/harness/sql.ts'
 import { sleep, until } from '../test/harness/wait.ts'
 import { AGENT_TITLES, type Conditions } from './conditions.ts'
-import { Hosts } from './hosts.ts'
 import { fill, parametersFor } from './load.ts'
+import { startRouter } from './router.ts'
 import type { Figures } from './run.ts'
 
-export const HEAL_MS = 600_000
-const COPY_MS = 1_800_000
+export const HEAL_MS = 180_000
+/** Each look logs in at several servers, which takes CPU time from the cluster. */
+const LOOK_MS = 250
 
 export interface BenchOptions {
   readonly agent: string
@@ -28,42 +33,65 @@ export interface BenchOptions {
   readonly showsLogs: boolean
   /** How long the agents are watched at rest. */
   readonly restMs: number
+  /** The time between two commits of a client, which is also the precision of an outage. */
+  readonly everyMs: number
 }
 
 /** One agent's cluster, which all scenarios and repetitions share. */
 export class Bench {
   readonly options: BenchOptions
   readonly cluster: Cluster
-  readonly hosts: Hosts
-  /** This is empty unless a scenario has mounted disks. */
-  readonly disks = new Map<Member, Disk>()
-  pooler: Pooler | null = null
-  /** Only an idle cluster has these figures, because the others are filled before their replicas start. */
+  /** The address of PgBouncer, if the router steers one. */
+  router: ServerAddress | null = null
   bootstrap: Figures | null = null
-  #settings: ConfigDocument = {}
+  /** How many runs have begun on this cluster. */
+  runs = 0
+  readonly #world: World | null
+  #stopRouter: End | null = null
+  #closed: Promise<void> | null = null
 
-  private constructor(options: BenchOptions, cluster: Cluster, hosts: Hosts) {
+  private constructor(options: BenchOptions, cluster: Cluster, world: World | null) {
     this.options = options
     this.cluster = cluster
-    this.hosts = hosts
+    this.#world = world
   }
 
-  static async create(options: BenchOptions, network: Network | null, prefix: string): Promise<Bench> {
-    const { agent, conditions } = options
-    const hosts = new Hosts(network, prefix, conditions)
-    const members = Array.from({ length: options.members }, (_, i) => `n${i}`)
-    const cluster = await Cluster.create({
-      checkout: agent in AGENT_TITLES ? process.cwd() : await checkoutOf(agent),
-      scope: 'bench',
-      members,
-      timing: conditions.timing,
-      store: conditions.dcs,
-      purpose: 'bench',
-      parameters: parametersFor(conditions.load),
-      dcs: hasFastFailover(agent) ? { fast_failover: true } : {},
-      ...(await hosts.place(members)),
+  /** @param label a capital letter that no other cluster of this process has */
+  static async create(options: BenchOptions, machine: Machine, label: string): Promise<Bench> {
+    const { agent, conditions, members } = options
+    const { load, dcs, timing } = conditions
+    const checkout = agent in AGENT_TITLES ? process.cwd() : await checkoutOf(agent)
+    const settings = { ...(agent !== 'patroni' && { fast_failover: hasFastFailover(agent) }), ...conditions.settings }
+    if (dcs !== null) {
+      const cluster = await Cluster.create({
+        checkout,
+        scope: 'bench',
+        members: Array.from({ length: members }, (_, i) => `n${i}`),
+        timing,
+        store: dcs,
+        purpose: 'bench',
+        parameters: parametersFor(load),
+        dcs: settings,
+      })
+      return new Bench(options, cluster, null)
+    }
+    const disk = load === 'busy' ? 'the data would not fit into memory' : machine.disk
+    const world = await World.create({
+      checkout,
+      mode: 'quorum',
+      timing,
+      machine: { ...machine, disk, faketime: null, syncs: 'no sync is slowed down here' },
+      quickStart: members,
+      stores: agent === 'patroni' ? ['etcd1'] : [],
+      label,
     })
-    return new Bench(options, cluster, hosts)
+    for (const member of world.cluster.members) await adapt(world.cluster, member, parametersFor(load), settings)
+    return new Bench(options, world.cluster, world)
+  }
+
+  get world(): World {
+    if (!this.#world) throw new Error("this needs the quick start's cluster: leave out --dcs")
+    return this.#world
   }
 
   get timing(): Timing {
@@ -85,70 +113,105 @@ export class Bench {
   async start(): Promise<void> {
     const { cluster } = this
     const { agent, patroniVersion, conditions, withRouter } = this.options
-    await this.hosts.relayDcs(cluster)
     const patroni = agent === 'patroni' ? new Patroni(cluster, patroniVersion) : null
     for (const member of cluster.members) patroni?.assign(member, 'patroni')
-    if (conditions.load === 'idle') {
-      const { writableMs, streamingMs } = await cluster.bootstrap(HEAL_MS)
-      this.bootstrap = { firstWritableMs: Math.round(writableMs), allStreamingMs: Math.round(streamingMs) }
-    } else {
-      for (const member of cluster.members.slice(0, cluster.store.membersNeeded)) await member.start()
-      await fill(await cluster.writable(HEAL_MS), conditions.load)
-      await cluster.revive()
-      await until('the replicas are copied', COPY_MS, () => sleep(1000).then(() => cluster.healthy(0)))
-    }
-    if (withRouter && !patroni) this.pooler = await Pooler.start(cluster)
+    const startedAt = performance.now()
+    // The members of `init` agree among all of them which one creates the cluster.
+    const first = this.#world && !patroni ? cluster.members.length : cluster.store.membersNeeded
+    for (const member of cluster.members.slice(0, first)) await member.start()
+    const primary = await slowly('a primary', () => cluster.writable(0))
+    const firstWritableMs = Math.round(performance.now() - startedAt)
+    await cluster.revive()
+    await this.healthy()
+    this.bootstrap = { firstWritableMs, allStreamingMs: Math.round(performance.now() - startedAt) }
+    await fill(primary, conditions.load)
+    if (withRouter && !patroni) ({ address: this.router, end: this.#stopRouter } = await startRouter(cluster, primary))
   }
 
-  /** Waits until the cluster is healthy with these dynamic settings, and without those of the scenario before. */
-  async ready(settings: ConfigDocument): Promise<void> {
+  /** @returns the primary, when every other running member streams from it */
+  healthy(): Promise<Member> {
+    return slowly('a healthy cluster', () => this.cluster.healthy(0))
+  }
+
+  /** Waits until the cluster has healed in full: its standbys are synchronous again, and fast failover is armed. */
+  async ready(): Promise<void> {
     const { cluster } = this
     await cluster.revive()
-    const leader = await cluster.healthy(HEAL_MS)
-    if (!isDeepStrictEqual(settings, this.#settings)) {
-      const removed = Object.fromEntries(Object.keys(this.#settings).map((key) => [key, null]))
-      const answer = await leader.rest('PATCH', '/config', { ...removed, ...settings })
-      if (answer?.status !== 200) throw new Error(`PATCH /config: ${answer?.status} ${answer?.text}`)
-      this.#settings = settings
-      await sleep((this.options.agent === 'patroni' ? this.timing.loopWait + 2 : 2) * 1000)
-    }
-    if (settings['synchronous_mode'] === 'quorum') await this.#quorumOfAll()
-    else if (settings['synchronous_mode']) await this.synchronousStandby()
+    const leader = await this.healthy()
+    const mode = ((await leader.rest('GET', '/config'))?.json as ConfigDocument | undefined)?.['synchronous_mode']
+    const count = async (role: string): Promise<number> =>
+      (await cluster.rows()).filter((row) => row.role === role).length
+    if (mode === 'quorum') {
+      const site = leader.config['site']
+      // Patroni 4.1 knows no sites.
+      const voters = cluster.members.filter(
+        (one) =>
+          one !== leader && (site === undefined || this.options.agent === 'patroni' || one.config['site'] !== site),
+      )
+      await slowly('the standbys are in the quorum', async () => (await count('quorum_standby')) === voters.length)
+    } else if (mode) await slowly('a synchronous standby', async () => (await count('sync_standby')) > 0)
     if (this.hasFastFailover) await armedPrimary(cluster, HEAL_MS)
   }
 
-  #quorumOfAll(): Promise<boolean> {
-    return until("all standbys outside the primary's site are in the quorum", HEAL_MS, async () => {
-      await sleep(200)
-      const { members } = this.cluster
-      const rows = await this.cluster.rows()
-      const site = members.find(({ name }) => rows.some((row) => row.name === name && row.role === 'leader'))?.config[
-        'site'
-      ]
-      // Patroni 4.1 knows no sites.
-      const beside =
-        site === undefined || this.options.agent === 'patroni'
-          ? 1
-          : members.filter(({ config }) => config['site'] === site).length
-      return rows.filter(({ role }) => role === 'quorum_standby').length === members.length - beside
-    })
+  /**
+   * The host sends neither an answer nor a reset from now on. On loopback its processes are suspended instead.
+   * @returns a function that brings the host back, as after a reboot, without starting its agent
+   */
+  async silence(member: Member): Promise<End> {
+    if (!this.#world) {
+      member.freezeHost()
+      return () => member.killHost()
+    }
+    // The host is unplugged first, because a kernel that outlived its processes would still close their connections.
+    const plugIn = await this.#world.network.unplug(member.name)
+    signalHost(this.#world.namespaceOf(member.name), 'SIGKILL')
+    return () => member.killHost().then(plugIn)
   }
 
-  synchronousStandby(): Promise<string> {
-    return until('a synchronous standby', HEAL_MS, async () => {
-      await sleep(200)
-      return (await this.cluster.rows()).find(({ role }) => role === 'sync_standby')?.name
-    })
+  /** An interrupt may call this a second time. */
+  close(): Promise<void> {
+    this.#closed ??= (async () => {
+      await this.#stopRouter?.()
+      await (this.#world ? this.#world.close({ keep: false }) : this.cluster.destroy())
+    })()
+    return this.#closed
   }
+}
 
-  async close(): Promise<void> {
-    await this.pooler?.stop()
-    // The disks are closed first, because a process that waits for a frozen disk does not end.
-    for (const disk of this.disks.values()) await disk.close()
-    this.disks.clear()
-    await this.cluster.destroy()
-    this.hosts.close()
-  }
+/** Like `until`, with a pause between two looks. */
+export function slowly<T>(what: string, probe: () => Promise<T | false>): Promise<T> {
+  let isFirst = true
+  return until(what, HEAL_MS, async () => {
+    if (!isFirst) await sleep(LOOK_MS)
+    isFirst = false
+    return probe()
+  })
+}
+
+/** Changes the files of `init` for the benchmark. Patroni gets the same ones, with etcd in place of our Raft. */
+async function adapt(
+  cluster: Cluster,
+  member: Member,
+  parameters: ConfigDocument,
+  settings: ConfigDocument,
+): Promise<void> {
+  const { store } = cluster
+  const { config } = member
+  Object.assign(dynamicConfigOf(member), settings)
+  // The lab keeps dynamic shared memory in the data directory, where a hung disk would stop every query. PostgreSQL's default does not.
+  const all = { ...parameters, min_dynamic_shared_memory: '16MB' }
+  // Some parameters count only in the dynamic configuration, and the lab's own ones are local.
+  for (const { postgresql } of [config, dynamicConfigOf(member)])
+    Object.assign((postgresql as { readonly parameters: object }).parameters, all)
+  if (store instanceof RaftGroup) return store.connectTo(config)
+  delete config['raft']
+  Object.assign(config, await store.sectionFor(member.folder))
+  asUser(serverUser(), () => mkdirSync(stateDirOf(member.dataDir), { recursive: true }))
+}
+
+/** The dynamic configuration with which the member would begin a cluster. */
+export function dynamicConfigOf({ config }: Member): ConfigDocument {
+  return (config['bootstrap'] as { readonly dcs: ConfigDocument }).dcs
 }
 
 /** The last commit that changed our programs. */
@@ -171,7 +234,7 @@ async function checkoutOf(commit: string): Promise<string> {
   return folder
 }
 
-/** An earlier commit runs with the settings of the checkout, with which it is compared. */
+/** An earlier commit runs with fast failover, like the checkout with which it is compared. */
 function hasFastFailover(agent: string): boolean {
   return agent === 'matriarch' || !(agent in AGENT_TITLES)
 }

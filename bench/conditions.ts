@@ -1,25 +1,26 @@
 import type { Timing } from '../test/harness/member.ts'
 import type { StoreKind } from '../test/harness/store.ts'
 
-export const LOADS = ['idle', 'busy', 'large'] as const
+export const LOADS = ['idle', 'mixed', 'busy'] as const
 export type Load = (typeof LOADS)[number]
 
 /** What is the same for all agents of a comparison. */
 export interface Conditions {
   readonly load: Load
-  readonly dcs: StoreKind
-  /** The DCS runs on the members' hosts, and the host that is lost leads it. */
-  readonly dcsLeader: boolean
-  /** Runs without network namespaces. A silent host is then one whose processes are suspended. */
-  readonly loopback: boolean
+  /** For how long a busy cluster works before each event, or 0 with another load. */
+  readonly busySeconds: number
+  /** The DCS of a plain cluster, or `null` for the quick start's cluster. */
+  readonly dcs: StoreKind | null
   readonly timing: Timing
+  /** Dynamic settings that replace those of the cluster. */
+  readonly settings: Readonly<Record<string, unknown>>
 }
 
 export const DEFAULT_TIMING: Timing = { ttl: 30, loopWait: 10, retryTimeout: 10 }
 
 /** Any other agent is a commit of this repository, with fast failover. */
 export const AGENT_TITLES: Readonly<Record<string, string>> = {
-  matriarch: 'Matriarch, fast_failover',
-  'matriarch-default': 'Matriarch, defaults',
+  matriarch: 'Matriarch',
+  'matriarch-default': 'Matriarch without fast failover',
   patroni: 'Patroni',
 }

@@ -12,7 +12,6 @@ const CLOCK_SLACK_MS = 20
 /** Fails unless the old primary reports exactly the commits that the writer finds missing after a failover. */
 export const DIVERGED_COMMITS: Scenario = {
   name: 'diverged-commits',
-  repeats: true,
   async prepare({ cluster }) {
     // An automatic ANALYZE is a commit too, and the writer knows nothing of it.
     for (const { config } of cluster.members)

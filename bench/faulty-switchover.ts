@@ -11,7 +11,6 @@ const links = new ReplicationLinks()
 /** A switchover while the WAL stream of each replica is cut, stalled or late, at random. Its relays would slow other scenarios down. */
 export const FAULTY_SWITCHOVER: Scenario = {
   name: 'faulty-switchover',
-  repeats: true,
   isLossless: true,
   prepare: ({ cluster }) => links.install(cluster),
   run,

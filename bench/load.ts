@@ -5,35 +5,30 @@ import type { ConfigDocument, Member } from '../test/harness/member.ts'
 import { postgresBin } from '../test/harness/programs.ts'
 import { query, type Row } from '../test/harness/sql.ts'
 import { sleep, until } from '../test/harness/wait.ts'
-import type { Load } from './conditions.ts'
+import type { Conditions, Load } from './conditions.ts'
 
 const TPS = 1000
-const LOAD_MS = 40_000
 const LIMIT_MS = 1_800_000
-const SCALES: Readonly<Record<Load, number>> = { idle: 0, busy: 50, large: 500 }
-/** Updates one row on each of 360,000 pages. Their full-page images are nine times the WAL of `busy`, in far less time. */
-const BULK_UPDATE = 'UPDATE pgbench_accounts SET abalance = abalance + 1 WHERE aid <= 21960000 AND aid % 61 = 0'
+const SCALES = { mixed: 1, busy: 50 }
 const POSITION = `SELECT txid_current()::float8 AS xid, (pg_current_wal_lsn() - '0/0')::float8 AS lsn`
 
-/** No checkpoint begins by itself during a run, so that all runs have the same WAL to replay. */
 export function parametersFor(load: Load): ConfigDocument {
-  if (load === 'idle') return { fsync: 'on' }
-  return {
-    fsync: 'on',
-    shared_buffers: '1GB',
-    checkpoint_timeout: '1h',
-    max_wal_size: load === 'busy' ? '2GB' : '8GB',
-  }
+  // pg_rewind copies all of `pg_wal`, which would make each rejoin longer than the one before.
+  if (load !== 'busy') return { fsync: 'on', wal_keep_size: '16MB', min_wal_size: '32MB', max_wal_size: '64MB' }
+  // No checkpoint begins by itself during a run, so that all runs have the same WAL to replay.
+  return { fsync: 'on', shared_buffers: '1GB', checkpoint_timeout: '1h', max_wal_size: '2GB' }
 }
 
-function pgbench({ server }: Member, words: readonly string[]) {
+export function pgbench({ server }: Member, words: readonly string[]) {
   const { host, port, user, password } = server
   const env = { PGHOST: host, PGPORT: String(port), PGUSER: user, PGPASSWORD: password }
   return promisify(execFile)(join(postgresBin(), 'pgbench'), [...words, 'postgres'], { env, timeout: LIMIT_MS })
 }
 
 export async function fill(primary: Member, load: Load): Promise<void> {
-  await pgbench(primary, ['-i', '-q', '-I', 'dtgvp', '-s', String(SCALES[load])])
+  if (load === 'idle') return
+  await pgbench(primary, ['-i', '-q', '-I', 'dtGvp', '-s', String(SCALES[load])])
+  if (load === 'mixed') await primary.sql('CREATE TABLE contested (id int)')
 }
 
 export interface RunningLoad {
@@ -43,12 +38,11 @@ export interface RunningLoad {
 }
 
 /** Returns when the event is due. pgbench goes on until it is stopped or loses its server. */
-export async function startLoad(primary: Member, load: Load): Promise<RunningLoad> {
-  if (load === 'idle') return { figures: {}, stop: () => Promise.resolve() }
+export async function startLoad(primary: Member, { load, busySeconds }: Conditions): Promise<RunningLoad> {
+  if (load !== 'busy') return { figures: {}, stop: () => Promise.resolve() }
   const ask = async (sql: string): Promise<Row> => (await query(primary.server, sql, [], LIMIT_MS))[0] ?? {}
   await ask('CHECKPOINT')
   const atCheckpoint = await ask(POSITION)
-  if (load === 'large') await ask(BULK_UPDATE)
   const behind = `SELECT count(*)::int AS n FROM pg_stat_replication WHERE pg_current_wal_lsn() - replay_lsn > 1e6`
   await until('the replicas have caught up', LIMIT_MS, async () => (await sleep(200), (await ask(behind))['n'] === 0))
   const before = await ask(POSITION)
@@ -63,7 +57,7 @@ export async function startLoad(primary: Member, load: Load): Promise<RunningLoa
     await ended
   }
   try {
-    const early = await Promise.race([ended, sleep(LOAD_MS, null)])
+    const early = await Promise.race([ended, sleep(busySeconds * 1000, null)])
     if (early !== null) throw new Error(`pgbench ended before the event: ${early}`)
     const after = await ask(POSITION)
     const tps = ((Number(after['xid']) - Number(before['xid'])) * 1000) / (performance.now() - since)

@@ -2,141 +2,184 @@ import { cpus, loadavg } from 'node:os'
 import { join } from 'node:path'
 import { parseArgs } from 'node:util'
 import { exitAfterOutput } from '../src/system/exit.ts'
-import { Network } from '../test/harness/network.ts'
+import { type Machine, tryMachine } from '../test/chaos/machine.ts'
+import { CURRENT_PATRONI, patroniFolder } from '../test/harness/patroni.ts'
 import { postgresBin } from '../test/harness/programs.ts'
 import { STORE_KINDS } from '../test/harness/store.ts'
 import { Bench, type BenchOptions } from './bench.ts'
-import { installPatroni, oneOf, positive, versionOf } from './command-line.ts'
-import { type Conditions, DEFAULT_TIMING, LOADS } from './conditions.ts'
+import { installPatroni, messageOf, oneOf, positive, say, versionOf } from './command-line.ts'
+import { AGENT_TITLES, type Conditions, DEFAULT_TIMING, LOADS } from './conditions.ts'
 import { DIVERGED_COMMITS } from './diverged-commits.ts'
+import { FAULTS, FURTHER_EVENTS } from './faults.ts'
 import { FAULTY_SWITCHOVER } from './faulty-switchover.ts'
-import { DISK_HUNG } from './hung-disk.ts'
 import { destroyAllOnInterrupt } from './interrupt.ts'
 import { watchLogs } from './logs.ts'
-import { tables } from './page.ts'
-import { record, writePage } from './results.ts'
+import { summary } from './page.ts'
+import { RESULTS, record, writePages } from './results.ts'
 import type { Run } from './run.ts'
-import { EVENTS, OF_AGENTS, type Scenario } from './scenarios.ts'
-import { SITE_LOST } from './site-lost.ts'
+import { OF_AGENTS, type Scenario } from './scenarios.ts'
 import { SLOW_WAL } from './slow-wal.ts'
 import { STORE_TRAPS } from './store-traps.ts'
 
-/** The relays and helpers of these scenarios listen on loopback. */
-const ON_LOOPBACK = [...STORE_TRAPS, FAULTY_SWITCHOVER, DIVERGED_COMMITS]
-const ALL = [...OF_AGENTS, ...EVENTS, ...SLOW_WAL, SITE_LOST, DISK_HUNG, ...ON_LOOPBACK]
+/** These scenarios need asynchronous replication, or relays and helpers on loopback. */
+const OF_PLAIN_CLUSTERS = [...STORE_TRAPS, FAULTY_SWITCHOVER, DIVERGED_COMMITS]
+const ALL = [...FAULTS, ...FURTHER_EVENTS, ...SLOW_WAL, ...OF_AGENTS, ...OF_PLAIN_CLUSTERS]
 const names = (scenarios: readonly Scenario[]): readonly string[] => scenarios.map(({ name }) => name)
+
+const RUNS = 3
+/** Clusters that run side by side get slower clients, so that these leave the CPUs to the agents. */
+const EVERY_MS = { alone: 10, sideBySide: 100 }
+/** Each cluster's network needs a label of its own. */
+const LABELS = 'ABCDEFGHIJKLMNOPQRSTUVWXYZ'
 
 const USAGE = `usage: npm run bench -- failover [options]
 
-Measures three members as a client sees them. Each agent gets one cluster, and their runs alternate; rest watches all at once.
-Each run is added to failover.jsonl, from which failover.md and failover.svg are written.
+Measures what each fault costs the clients of the quick start's cluster. Needs root, except with --dcs.
+Each agent gets one cluster, which heals between its runs, and the agents take turns. Each run is added to failover.jsonl,
+from which failover.md and the table in README.md are written. So a table can be measured in pieces.
 
-  --agent NAME        may be repeated; default: matriarch and patroni
-                      matriarch (with fast_failover), matriarch-default, patroni, or a commit of this repository (with fast_failover)
-  --load NAME         may be repeated; default: idle and busy. large is ten times the data and WAL, and needs 50 GB
-  --scenario NAME     may be repeated; default: rest and the events
-                      events: ${names(EVENTS).join(', ')}
-                      idle only: ${names([...OF_AGENTS, ...SLOW_WAL, SITE_LOST, DISK_HUNG]).join(', ')}
-                      on loopback: ${names(ON_LOOPBACK).join(', ')}
-  --repeat N          runs of each scenario (default 5)
-  --dcs NAME          ${STORE_KINDS.join(', ')} (default etcd3)
-  --dcs-leader        etcd or Raft runs on the members' hosts, and the lost host leads it
-  --router            one more client writes through PgBouncer and matriarch router
-  --loopback          no network namespaces, and so no root; a silent host is suspended instead
-  --patroni VERSION   default: the latest on PyPI
+  --agent NAME        may be repeated; default: ${Object.keys(AGENT_TITLES).join(', ')}
+                      matriarch-default has no fast failover. A commit of this repository is an agent too, and has it
+  --scenario NAME     may be repeated; default: the faults
+                      faults: ${names(FAULTS).join(', ')}
+                      further events: ${names([...FURTHER_EVENTS, ...SLOW_WAL]).join(', ')}
+                      the agent: ${names(OF_AGENTS).join(', ')}
+                      on a plain cluster: ${names(OF_PLAIN_CLUSTERS).join(', ')}
+  --repeat N          runs of each scenario (default: 8 switchovers, 1 measurement of the agent, otherwise ${RUNS})
+  --side-by-side N    each agent gets N clusters, and all of them have their faults at the same time; for runs that mostly wait
+  --load NAME         ${LOADS.join(', ')} (default idle)
+  --busy-seconds N    how long a busy cluster works before each event (default 40)
+  --set KEY=VALUE     a dynamic setting of all clusters; may be repeated
   --ttl, --loop-wait, --retry-timeout   seconds (default 30, 10, 10)
+  --router            one more client writes through PgBouncer and matriarch router
+  --dcs NAME          a plain cluster instead: on loopback, asynchronous and without TLS. A silent host is suspended there
+                      ${STORE_KINDS.join(', ')}
+  --patroni VERSION   default: ${CURRENT_PATRONI}
   --rest-seconds N    how long the agents are watched at rest (default 120)
-  --results DIR       default: bench/results; 'none' keeps nothing
+  --results DIR       default: ${RESULTS}; 'none' keeps nothing
   --logs              print what the members logged during each run, merged by time
-  --page-only         measure nothing, and write the page again
+  --page-only         measure nothing, and write the pages again
 Servers run as MATRIARCH_SERVER_USER (default postgres) when started as root.
 `
 
 const OPTIONS = {
   agent: { type: 'string', multiple: true },
-  load: { type: 'string', multiple: true },
   scenario: { type: 'string', multiple: true },
-  repeat: { type: 'string', default: '5' },
-  dcs: { type: 'string', default: 'etcd3' },
-  'dcs-leader': { type: 'boolean', default: false },
+  repeat: { type: 'string' },
+  'side-by-side': { type: 'string' },
+  load: { type: 'string', default: 'idle' },
+  'busy-seconds': { type: 'string', default: '40' },
+  set: { type: 'string', multiple: true },
+  dcs: { type: 'string' },
   router: { type: 'boolean', default: false },
-  loopback: { type: 'boolean', default: false },
-  patroni: { type: 'string' },
+  patroni: { type: 'string', default: CURRENT_PATRONI },
   ttl: { type: 'string', default: String(DEFAULT_TIMING.ttl) },
   'loop-wait': { type: 'string', default: String(DEFAULT_TIMING.loopWait) },
   'retry-timeout': { type: 'string', default: String(DEFAULT_TIMING.retryTimeout) },
   'rest-seconds': { type: 'string', default: '120' },
-  results: { type: 'string', default: 'bench/results' },
+  results: { type: 'string', default: RESULTS },
   logs: { type: 'boolean', default: false },
   'page-only': { type: 'boolean', default: false },
   help: { type: 'boolean', default: false },
 } as const
+type Values = ReturnType<typeof parseArgs<{ options: typeof OPTIONS }>>['values']
+
+/** How the runs of one command are made. */
+interface Schedule {
+  readonly machine: Machine
+  readonly repeat: number | null
+  /** The number of clusters for each agent, or `null` if only one cluster at a time has a fault. */
+  readonly sideBySide: number | null
+  readonly keep: (run: Run) => void
+}
 
 async function main(): Promise<number> {
   const { values: options } = parseArgs({ options: OPTIONS })
   if (options.help) process.stdout.write(USAGE)
-  else if (options['page-only']) writePage(options.results)
+  else if (options['page-only']) writePages(options.results)
   if (options.help || options['page-only']) return 0
 
-  const dcs = oneOf('--dcs', options.dcs, STORE_KINDS)
-  const wanted = (options.scenario ?? ['rest', ...names(EVENTS)]).map((name) => oneOf('--scenario', name, names(ALL)))
+  const wanted = (options.scenario ?? names(FAULTS)).map((name) => oneOf('--scenario', name, names(ALL)))
   const chosen = ALL.filter(({ name }) => wanted.includes(name))
-  for (const { name, stores } of chosen) if (stores) oneOf(`--dcs for ${name}`, dcs, stores)
-  const loads = (options.load ?? ['idle', 'busy']).map((name) => oneOf('--load', name, LOADS))
-  const loopback = options.loopback || chosen.some((scenario) => ON_LOOPBACK.includes(scenario))
-  const dcsLeader = options['dcs-leader']
-  if (dcsLeader) oneOf('--dcs with --dcs-leader', dcs, loopback ? ['raft'] : ['etcd3', 'etcd', 'raft'])
-  if (!loopback && process.getuid?.() !== 0) throw new Error('network namespaces need root; or use --loopback')
-  const timing = {
-    ttl: positive('--ttl', options.ttl),
-    loopWait: positive('--loop-wait', options['loop-wait']),
-    retryTimeout: positive('--retry-timeout', options['retry-timeout']),
+  const conditions = conditionsOf(options, chosen)
+  const agents = options.agent ?? Object.keys(AGENT_TITLES)
+  const repeat = options.repeat === undefined ? null : whole('--repeat', options.repeat)
+  const sideBySide = options['side-by-side'] === undefined ? null : whole('--side-by-side', options['side-by-side'])
+  if ((sideBySide ?? 1) * agents.length > LABELS.length)
+    throw new Error(`--side-by-side is "${sideBySide}", expected at most ${LABELS.length} clusters in all`)
+  const common = {
+    conditions,
+    patroniVersion: options.patroni,
+    restMs: positive('--rest-seconds', options['rest-seconds']) * 1000,
+    withRouter: options.router,
+    showsLogs: options.logs,
+    everyMs: sideBySide === null ? EVERY_MS.alone : EVERY_MS.sideBySide,
   }
-  const repeat = positive('--repeat', options.repeat)
-  const restMs = positive('--rest-seconds', options['rest-seconds']) * 1000
-  const agents = options.agent ?? ['matriarch', 'patroni']
-  const patroniVersion = agents.includes('patroni') ? installPatroni(options.patroni) : ''
+  const machine = await tryMachine()
+  const obstacle = [machine.namespaces, machine.filter, machine.disk].find((one) => one !== true)
+  if (conditions.dcs === null && obstacle !== undefined)
+    throw new Error(`this machine cannot run the quick start's cluster, so use --dcs: ${obstacle}`)
+  if (agents.includes('patroni') && patroniFolder(options.patroni) === null) installPatroni(options.patroni)
 
   const runs: Run[] = []
   const keep = (run: Run): void => {
     runs.push(run)
-    const { agent, scenario, conditions, figures, failure } = run
-    process.stdout.write(`${agent} ${conditions.load} ${scenario}: ${failure ?? JSON.stringify(figures)}\n`)
+    say(`${run.date.slice(11, 19)} ${run.agent} ${run.scenario}: ${run.failure ?? JSON.stringify(run.figures)}`)
     if (options.results !== 'none') record(options.results, run)
   }
-  for (const load of loads) {
-    const conditions: Conditions = { load, dcs, dcsLeader, loopback, timing }
-    const each = agents.map((agent) => ({
-      agent,
-      conditions,
-      patroniVersion,
-      restMs,
-      withRouter: options.router,
-      showsLogs: options.logs,
-    }))
-    const scenarios = chosen.filter((scenario) => load === 'idle' || EVENTS.includes(scenario))
-    for (const prepare of new Set(scenarios.map((one) => one.prepare))) {
-      const alike = scenarios.filter((one) => one.prepare === prepare)
-      const sized = each.map((one) => ({ ...one, members: alike[0]?.members ?? 3 }))
-      await compare(sized, alike, repeat, keep)
-    }
+  for (let left = chosen; left[0] !== undefined; ) {
+    const { prepare, members = 3 } = left[0]
+    const alike = left.filter((one) => one.prepare === prepare && (one.members ?? 3) === members)
+    left = left.filter((one) => !alike.includes(one))
+    const each = agents.map((agent) => ({ ...common, agent, members }))
+    await compare(each, alike, { machine, repeat, sideBySide, keep })
   }
-  if (options.results !== 'none') writePage(options.results)
-  process.stdout.write(`\n${tables(runs)}`)
+  if (options.results !== 'none') writePages(options.results)
+  process.stdout.write(`\n${summary(runs)}`)
   return runs.some(isBad) ? 1 : 0
 }
 
+function conditionsOf(options: Values, chosen: readonly Scenario[]): Conditions {
+  const needsPlain = chosen.some((scenario) => OF_PLAIN_CLUSTERS.includes(scenario))
+  const dcs = options.dcs === undefined && !needsPlain ? null : oneOf('--dcs', options.dcs ?? 'etcd3', STORE_KINDS)
+  for (const { name, stores } of chosen) if (stores) oneOf(`--dcs for ${name}`, dcs ?? '', stores)
+  const load = oneOf('--load', options.load, LOADS)
+  if (dcs !== null && (options.router || load === 'mixed'))
+    throw new Error("--router and --load mixed need the quick start's cluster: leave out --dcs")
+  return {
+    load,
+    busySeconds: load === 'busy' ? positive('--busy-seconds', options['busy-seconds']) : 0,
+    dcs,
+    timing: {
+      ttl: positive('--ttl', options.ttl),
+      loopWait: positive('--loop-wait', options['loop-wait']),
+      retryTimeout: positive('--retry-timeout', options['retry-timeout']),
+    },
+    settings: Object.fromEntries((options.set ?? []).toSorted().map(settingOf)),
+  }
+}
+
+function settingOf(text: string): readonly [string, unknown] {
+  const [, key, value] = /^(\w+)=(.+)$/.exec(text) ?? []
+  if (key === undefined || value === undefined) throw new Error(`--set is "${text}", expected KEY=VALUE`)
+  return [key, /^(true|false|\d+(\.\d+)?)$/.test(value) ? JSON.parse(value) : value]
+}
+
+function whole(option: string, text: string): number {
+  if (!/^[1-9]\d*$/.test(text)) throw new Error(`${option} is "${text}", expected a whole number above 0`)
+  return Number(text)
+}
+
+/** Runs scenarios that can share their clusters. */
 async function compare(
   each: readonly BenchOptions[],
   scenarios: readonly Scenario[],
-  repeat: number,
-  keep: (run: Run) => void,
+  schedule: Schedule,
 ): Promise<void> {
-  const network = each.some(({ conditions }) => conditions.loopback) ? null : await Network.open()
+  const { machine, repeat, sideBySide } = schedule
   const benches: Bench[] = []
   const close = async (): Promise<void> => {
     for (const bench of benches) await bench.close()
-    await network?.close()
   }
   const over = new AbortController()
   let isInterrupted = false
@@ -145,60 +188,88 @@ async function compare(
     isInterrupted = true
     return close()
   })
+  const givenUp = new Set<Bench>()
+  const runOn = async (bench: Bench, scenario: Scenario): Promise<void> => {
+    if (givenUp.has(bench)) return
+    const logged = watchLogs(bench.cluster.members)
+    const outcome = await bench
+      .ready()
+      .catch((error: unknown) => {
+        givenUp.add(bench)
+        throw new Error(`the cluster did not heal, and is given up: ${messageOf(error)}`)
+      })
+      .then(() => {
+        bench.runs += 1
+        return scenario.run(bench)
+      })
+      .then(
+        (figures) => ({ figures }),
+        (error: unknown) => ({ figures: {}, failure: messageOf(error) }),
+      )
+    if (isInterrupted) return
+    if (bench.options.showsLogs || 'failure' in outcome) process.stdout.write(logged())
+    schedule.keep({ ...circumstances(bench, scenario), ...(sideBySide && { sideBySide: benches.length }), ...outcome })
+  }
+  const turns = scenarios.flatMap((one) => Array.from({ length: repeat ?? one.runs ?? RUNS }, () => one))
   try {
-    for (const [i, options] of each.entries()) {
-      const bench = await Bench.create(options, network, String.fromCharCode(97 + i))
+    for (const options of each.flatMap((one) => Array.from({ length: sideBySide ?? 1 }, () => one))) {
+      const bench = await Bench.create(options, machine, LABELS.charAt(benches.length))
       benches.push(bench)
       await scenarios[0]?.prepare?.(bench)
-      await bench.start()
     }
-    for (const scenario of scenarios) {
-      const runOn = async (bench: Bench): Promise<void> => {
-        const logged = watchLogs(bench.cluster.members)
-        const run = await measure(bench, scenario)
-        if (bench.options.showsLogs) process.stdout.write(logged())
-        if (!isInterrupted) keep(run)
-      }
-      for (let i = 0; i < (scenario.repeats ? repeat : 1); i += 1)
-        if (scenario.isSimultaneous) await Promise.all(benches.map(runOn))
-        else for (const bench of benches) await runOn(bench)
-    }
+    // A start is measured only by this scenario, and otherwise mostly waits.
+    if (names(scenarios).includes('bootstrap')) for (const bench of benches) await bench.start()
+    else await allOf(benches.map((bench) => bench.start()))
+    if (sideBySide !== null) {
+      const queues = new Map(each.map((options) => [options, [...turns]]))
+      await allOf(
+        benches.map(async (bench) => {
+          const queue = queues.get(bench.options) ?? []
+          for (let next = queue.shift(); next; next = givenUp.has(bench) ? undefined : queue.shift())
+            await runOn(bench, next)
+        }),
+      )
+    } else
+      for (const scenario of turns)
+        if (scenario.isSimultaneous) await allOf(benches.map((bench) => runOn(bench, scenario)))
+        else for (const bench of benches) await runOn(bench, scenario)
   } finally {
     over.abort()
     await close()
   }
 }
 
-async function measure(bench: Bench, { name, settings = {}, run }: Scenario): Promise<Run> {
-  const outcome = await bench
-    .ready(settings)
-    .then(() => run(bench))
-    .then(
-      (figures) => ({ figures }),
-      (error: unknown) => ({ figures: {}, failure: messageOf(error) }),
-    )
+/** Waits for all of them even if one fails, so that none starts a process after the clusters were removed. */
+async function allOf(works: readonly Promise<void>[]): Promise<void> {
+  await Promise.allSettled(works)
+  await Promise.all(works)
+}
+
+function circumstances(bench: Bench, { name }: Scenario): Omit<Run, 'figures'> {
   const { agent, conditions } = bench.options
+  const programs = {
+    PostgreSQL: join(postgresBin(), 'postgres'),
+    ...(bench.cluster.store.kind.startsWith('etcd') && { etcd: bench.cluster.programs.etcd }),
+    ...(bench.router && { PgBouncer: 'pgbouncer' }),
+  }
+  const versions = Object.entries(programs).map(([title, program]) => `${title} ${versionOf(program)}`)
   return {
     scenario: name,
     agent,
     version: bench.version,
     conditions,
     date: `${new Date().toISOString().slice(0, 19)}Z`,
-    machine: `${cpus().length} CPUs, PostgreSQL ${versionOf(join(postgresBin(), 'postgres'))}, etcd ${versionOf(bench.cluster.programs.etcd)}, Node.js ${process.versions.node}${bench.pooler ? `, PgBouncer ${versionOf('pgbouncer')}` : ''}`,
+    machine: [`${cpus().length} CPUs`, ...versions, `Node.js ${process.versions.node}`].join(', '),
     loadAverage: Math.round((loadavg()[0] ?? 0) * 10) / 10,
-    ...outcome,
   }
 }
 
 /** What another agent does wrong is a result, not a failure of this command. */
-function isBad({ agent, scenario, figures, failure }: Run): boolean {
-  const isLossless = ALL.some(({ name, isLossless }) => name === scenario && isLossless)
+function isBad({ agent, scenario, conditions, figures, failure }: Run): boolean {
+  const isSynchronous = conditions.settings['synchronous_mode'] ?? conditions.dcs === null
+  const isLossless = isSynchronous || ALL.some(({ name, isLossless }) => name === scenario && isLossless)
   const mustBeZero = ['dualWriteMs', 'wrongAnswers', ...(isLossless ? ['lost'] : [])]
   return failure !== undefined || (agent.startsWith('matriarch') && mustBeZero.some((name) => (figures[name] ?? 0) > 0))
-}
-
-function messageOf(error: unknown): string {
-  return error instanceof Error ? error.message : String(error)
 }
 
 main().then(

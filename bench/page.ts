@@ -1,142 +1,228 @@
+// Writes results/failover.md from the recorded runs. This module is pure.
+import { AGENT_TITLES } from './conditions.ts'
 import {
-  EVENT_TITLES,
+  DCS_OUTAGE_MS,
+  HANG_MS,
   median,
-  outageRows,
   type Row,
   rowsOf,
+  SECOND_LOSS_MS,
   type Series,
   seconds,
   specialOf,
-  titleOf,
   valuesOf,
 } from './rows.ts'
 import type { Run } from './run.ts'
 
+export const NOT_MEASURED = 'not measured yet'
+
+const SHORTER_LEASE =
+  '[`fast_failover_timeout`](../../docs/fast-failover.md), or without fast failover [`ttl`](../../docs/failover-timing.md#what-each-setting-does)'
+
+/** The title of each fault, and the setting that shortens its outage. */
+const FAULTS: Readonly<Record<string, readonly [string, string]>> = {
+  switchover: ['Switchover', 'none, but the [router](../../docs/routing.md) holds clients meanwhile'],
+  crash: [
+    'PostgreSQL crashes',
+    '[`primary_start_timeout: 0`](../../docs/failover-timing.md#what-each-setting-does), if crash recovery is long',
+  ],
+  'host-silent': ["The primary's host goes silent", SHORTER_LEASE],
+  'agent-killed': [
+    "The primary's agent is killed",
+    '`fast_failover_timeout`; without fast failover, a restart of the agent within `ttl`',
+  ],
+  partition: ['The primary is partitioned', 'as for a silent host'],
+  'disk-hung': [
+    "The primary's disk hangs",
+    '[`primary_stall_timeout`](../../docs/failover-timing.md#a-hung-disk-after-5-seconds)',
+  ],
+  'standby-silent': ['A standby is lost', 'none, because the other standby confirms commits'],
+  'dcs-outage': [
+    `The DCS is down for ${DCS_OUTAGE_MS / 1000} s`,
+    '[`failsafe_mode`](../../docs/dcs-failures.md#failsafe-mode)',
+  ],
+  'site-lost': ["The primary's site is lost", 'as for a silent host'],
+}
+
+/** The title of each time after a failover, its scenario and its figure, and whether only fast failover has it. */
+const AFTERWARDS: readonly (readonly [string, string, string, boolean])[] = [
+  ['Fast failover is unarmed after the first commit', 'host-silent', 'unarmedMs', true],
+  [
+    `No commits after a second loss ${SECOND_LOSS_MS / 1000} s after that commit, with five members`,
+    'second-loss',
+    'gapMs',
+    true,
+  ],
+  ['The lost primary streams again', 'host-silent', 'rejoinMs', false],
+  ['A deposed primary that was started by hand streams again', 'deposed-primary', 'rejoinMs', false],
+]
+
+/** Scenarios whose result is not a time. */
+const OF_AGENTS = ['rest', 'bootstrap', 'health-checks', 'ctl-list', 'faulty-switchover', 'diverged-commits']
+
 const METHOD = `## Method
 
-\`npm run bench -- failover\` (as root) measures the rows and writes this page; \`--help\` lists further scenarios, DCSs and loads.
-Every run is in [failover.jsonl](failover.jsonl). A row counts the runs of the version that was measured last.
+\`npm run bench -- failover\` (as root) measures the first table and writes this page; \`--help\` says how to measure single cells, other settings and earlier releases.
+Every run is in [failover.jsonl](failover.jsonl). A cell counts the runs of the version that was measured last, and times are rounded up.
 
-- Three members in network namespaces of one machine; \`ttl\` 30, \`loop_wait\` 10, \`retry_timeout\` 10; asynchronous replication unless stated.
-  PostgreSQL runs with fsync on, and idle with \`shared_buffers\` 16 MB. The DCS is one etcd (API v3, without fsync) unless stated.
-- A client at each member inserts a row every 10 ms. The figure is the longest time between two acknowledged rows.
-  A run also counts as failed if the old primary does not stream again within 10 minutes.
-- Load is the machine's one-minute load average at the end of a run, as a median. It includes the benchmark's own clusters.`
+- **The cluster** runs from the files of \`matriarch init --replication quorum --fast-failover\`: three members, the built-in Raft, TLS, strict quorum mode and \`ttl\` 30. It heals between its runs.
+  Each member has a network namespace and an ext4 file system in memory, with \`fsync\` on. All share one machine, so the network adds no delay. To shorten the rewinds, \`max_wal_size\` is 64 MB and \`wal_keep_size\` is 16 MB; \`shared_buffers\` has PostgreSQL's default.
+- **Patroni** runs from the same files, and ignores the settings that it does not know. Its DCS is one etcd server on a host of its own, which is not lost with a member.
+- **The clients and the checker** are those of [\`matriarchctl drill\`](../../docs/drill.md). A client at each member commits a row every 10 ms, and a figure is the longest time in which no member acknowledged one. Lost commits are acknowledged rows that the final primary lacks.
+  A client that has one connection, or tries the hosts in turn, also waits for [its own deadlines](../../docs/fast-failover.md#clients).
+- **† Side by side.** Runs that mostly wait share the machine with other clusters that have faults at the same time, and their clients commit every 0.1 s. Such a figure can be longer than it would be alone, above all the time of a rejoin. In the other runs only one cluster at a time has a fault.
+- **Without fast failover**, the outage depends on when the fault falls between two renewals of the lock. That moment is random, so a few runs can differ by \`loop_wait\` (10 s).
+
+| Scenario | What happens |
+| --- | --- |
+| \`crash\` | The postmaster gets SIGKILL. |
+| \`host-silent\`, \`standby-silent\` | The host is unplugged and its processes are killed, so it sends neither an answer nor a reset. Its agent starts again when commits have resumed, and "streams again" counts from then. |
+| \`agent-killed\` | The agent gets SIGKILL, and is not started again until another member commits. |
+| \`partition\` | The primary reaches neither its standbys nor the DCS, but its clients reach it. |
+| \`disk-hung\` | \`fsfreeze\` blocks the writes to the primary's disk, which also holds its Raft log, until commits resume or for ${HANG_MS / 1000} s. Each run is a first stall: a second one within 10 minutes causes no failover. |
+| \`dcs-outage\` | No packet reaches etcd, or the Raft port of any member. |
+| \`site-lost\` | \`init\` gets five members, in sites of two, two and one, with \`synchronous_cross_site: remote_only\`. The primary's host and the other one in its site go silent. Patroni ignores the sites. |
+| \`second-loss\` | \`init\` gets five members. The primary's host goes silent, and then that of its successor. The time counts from the second loss. |
+| \`deposed-primary\` | The primary's agent is stopped, and hands over. \`pg_ctl\` starts its server as a primary, which commits once. The time counts from the start of the agent, which has to rewind it. |
+`
 
 /** The page explains only the terms that its tables use. */
 const TERMS: Readonly<Record<string, string>> = {
-  busy: 'pgbench scale 50, `shared_buffers` 1 GB, a checkpoint, then 1,000 transactions a second for 40 s. The table has the rate that was reached and the WAL since the checkpoint.',
-  large: 'as busy with scale 500, and a bulk update after the checkpoint for ten times the WAL.',
-  'quorum mode': '`synchronous_mode: quorum` with `synchronous_mode_strict`.',
-  killed: "SIGKILL to the host's agent and PostgreSQL.",
-  silent: "the host's link drops every packet.",
-  crash: 'SIGKILL to the postmaster.',
-  'led the DCS': "three etcd or Raft servers run on the members' hosts, and the lost one was their leader.",
-  'site silent':
-    'five members in three sites (2, 2 and 1) with `synchronous_cross_site: remote_only`; the primary and its neighbour are lost. Patroni 4.1 ignores the sites.',
-  'disk hangs':
-    "fsfreeze on the primary's data directory, an ext4 image in memory, until writes go on or for 60 s. Patroni ignores `primary_stall_timeout`.",
-  'streams again':
-    "from the start of the lost primary's agent, about a second after the failover and with the load stopped, until `pg_stat_replication` shows it as streaming.",
-  rest: "all agents' clusters at the same time, for two minutes from 40 s after their start. An agent's memory grows afterwards: in one run with embedded Raft, from 61 to 73 MB PSS in 90 minutes.",
-  router: 'one more client writes through PgBouncer in the same run.',
-}
-
-function method(text: string): string {
-  const used = Object.entries(TERMS).filter(([term]) => new RegExp(`\\b${term}\\b`).test(text))
-  return `${[METHOD, ...used.map(([term, meaning]) => `- **${term}**: ${meaning}`)].join('\n')}\n`
+  busy: "pgbench scale 50 on the machine's disk, `shared_buffers` 1 GB, a checkpoint, and then 1,000 transactions a second until the event is over. The table has the rate that was reached and the WAL since the checkpoint.",
+  'mixed load':
+    'Half of the runs have `pgbench -N` at 200 transactions a second. A third have short queries on each standby, and a third have a transaction there that blocks replay. In a third, 2 % of the packets between the hosts are dropped.',
+  'plain cluster': 'Three members with asynchronous replication and without TLS, in place of the files of `init`.',
+  router: 'One more client writes through PgBouncer, which is configured as `matriarch router print` prints it.',
+  rest: "All agents' clusters are watched at the same time, from 40 s after their start. An agent's memory grows afterwards: in one run with the built-in Raft, from 61 to 73 MB PSS in 90 minutes.",
 }
 
 export function page(runs: readonly Run[]): string {
-  const figures = tables(runs)
-  return `# Failover and switchover times
-
-![Seconds without writes for each event, Matriarch beside Patroni](failover.svg)
-
-${figures}
-${method(figures)}
-${versions(runs)}`
-}
-
-function versions(runs: readonly Run[]): string {
-  const shown = rowsOf(runs).flatMap(({ series }) => series.flatMap((one) => one.runs))
-  const rows = shown.map(({ date, agent, version, machine }) =>
-    [date.slice(0, 10), `${agent === 'patroni' ? 'Patroni' : 'Matriarch'} ${version}`, machine].join(' | '),
-  )
-  const distinct = [...new Set(rows)].sort().map((row) => [row])
-  return table('Machines and versions', ['Date', 'Agent', 'Machine'], distinct)
-}
-
-/** Returns the tables of the page for which there are runs. */
-export function tables(runs: readonly Run[]): string {
-  const outages = outageRows(runs)
-  const others = rowsOf(runs.filter(({ scenario }) => !(scenario in EVENT_TITLES)))
+  const rows = rowsOf(runs)
+  const isInTable = ({ scenario, conditions }: Row, { agent }: Series): boolean =>
+    specialOf(conditions).length === 0 &&
+    agent in AGENT_TITLES &&
+    (scenario in FAULTS || AFTERWARDS.some(([, name]) => name === scenario))
+  const further = [
+    eventTable(rows, (row, series) => !isInTable(row, series) || valuesOf(series, 'routerGapMs').length > 0),
+    agentTable(rows),
+  ].filter((text) => text !== '')
+  const used = Object.entries(TERMS).filter(([term]) => new RegExp(`\\b${term}\\b`).test(further.join()))
   return [
-    table(
-      'Seconds without writes',
-      ['Event', 'Agent', 'Runs', 'Median', 'Range', 'Rows lost', 'tps, WAL', 'Load'],
-      outages.flatMap((row) => row.series.map((series, i) => [i === 0 ? titleOf(row) : '', ...outage(series)])),
-    ),
-    table(
-      'Seconds until the old primary streams again',
-      ['Event', 'Agent', 'Runs', 'Median', 'Range', 'Load'],
-      outages.flatMap((row) => row.series.flatMap((series) => rejoined(row, series))),
-    ),
-    table(
-      'Through the router',
-      ['Event', 'Agent', 'Runs', 'Median', 'More than direct, median', 'At worst'],
-      outages.flatMap((row) => row.series.flatMap((series) => routed(row, series))),
-    ),
-    table(
-      'The agent',
-      ['Scenario', 'Agent', 'Runs', 'Result', 'Load'],
-      others.flatMap(({ scenario, conditions, series }) =>
-        series.map((one) => [
-          [scenario, ...specialOf(conditions)].join(', '),
-          one.title,
-          runCount(one),
-          resultOf(scenario, one),
-          loadOf(one),
-        ]),
-      ),
-    ),
+    "# What each fault costs\n\nThese are the seconds without commits on the quick start's cluster, as median / worst, with the number of runs in brackets.\n",
+    faultTable(rows),
+    '## After a failover\n',
+    afterwardsTable(rows),
+    ...further,
+    METHOD,
+    used.map(([term, meaning]) => `- **${term}**: ${meaning}\n`).join(''),
+    versions(rows),
   ]
     .filter((text) => text !== '')
     .join('\n')
 }
 
-function outage(series: Series): readonly string[] {
-  const gaps = valuesOf(series, 'gapMs')
-  if (gaps.length === 0) return [series.title, runCount(series), '', '', '', '', loadOf(series)]
-  const tps = valuesOf(series, 'tps')
-  const twoWriters = valuesOf(series, 'dualWriteMs').some((ms) => ms > 0) ? ', **split-brain**' : ''
-  return [
-    series.title,
-    runCount(series),
-    seconds(median(gaps)),
-    rangeOf(gaps),
-    `${total(series, 'lost')}${twoWriters}`,
-    tps.length === 0 ? '' : `${Math.floor(median(tps))}, ${Math.floor(median(valuesOf(series, 'walMb')))} MB`,
-    loadOf(series),
+/** Returns a table of just these runs. */
+export function summary(runs: readonly Run[]): string {
+  return eventTable(rowsOf(runs), () => true) + agentTable(rowsOf(runs))
+}
+
+/** The runs of an agent on the idle quick start's cluster, with no other setting than those in `special`. */
+export function seriesIn(rows: readonly Row[], name: string, agent: string, special = /^$/): Series | undefined {
+  return rows
+    .find(({ scenario, conditions }) => scenario === name && special.test(specialOf(conditions).join(', ')))
+    ?.series.find((one) => one.agent === agent)
+}
+
+function faultTable(rows: readonly Row[]): string {
+  return table(
+    ['Fault', ...Object.values(AGENT_TITLES), 'Lost commits, in that order', 'The setting that shortens it'],
+    Object.entries(FAULTS).map(([name, [title, setting]]) => {
+      const each = Object.keys(AGENT_TITLES).map((agent) => seriesIn(rows, name, agent))
+      return [title, ...each.map((series) => cell(series, 'gapMs')), each.map(lostOf).join(' / '), setting]
+    }),
+  )
+}
+
+function afterwardsTable(rows: readonly Row[]): string {
+  return table(
+    ['Seconds', ...Object.values(AGENT_TITLES)],
+    AFTERWARDS.map(([title, name, figure, isOfFastFailover]) => [
+      title,
+      ...Object.keys(AGENT_TITLES).map((agent) => {
+        const series = seriesIn(rows, name, agent)
+        const isMeasured = series !== undefined && valuesOf(series, figure).length > 0
+        return isOfFastFailover && agent !== 'matriarch' && !isMeasured ? '-' : cell(series, figure)
+      }),
+    ]),
+  )
+}
+
+function eventTable(rows: readonly Row[], isShown: (row: Row, series: Series) => boolean): string {
+  const lines = rows
+    .filter(({ scenario }) => !OF_AGENTS.includes(scenario))
+    .flatMap((row) =>
+      row.series
+        .filter((series) => isShown(row, series))
+        .map((series) => {
+          const has = (figure: string): boolean => valuesOf(series, figure).length > 0
+          const usual = (figure: string): number => Math.floor(median(valuesOf(series, figure)))
+          const notes = [
+            ...(has('routerGapMs') ? [`through the router ${cell(series, 'routerGapMs')}`] : []),
+            ...(has('rejoinMs') ? [`streams again after ${cell(series, 'rejoinMs')}`] : []),
+            ...(has('tps') ? [`${usual('tps')} tps, ${usual('walMb')} MB of WAL`] : []),
+          ]
+          const outage = has('gapMs') || notes.length === 0 ? cell(series, 'gapMs') : '-'
+          return [titleOf(row), series.title, outage, lostOf(series), notes.join('; ')]
+        }),
+    )
+  return section('Other conditions', ['Scenario', 'Agent', 'Seconds without commits', 'Lost commits', 'Notes'], lines)
+}
+
+function agentTable(rows: readonly Row[]): string {
+  const lines = rows
+    .filter(({ scenario }) => OF_AGENTS.includes(scenario))
+    .flatMap((row) => row.series.map((one) => [titleOf(row), one.title, runCount(one), resultOf(row.scenario, one)]))
+  return section('The agent', ['Scenario', 'Agent', 'Runs', 'Result'], lines)
+}
+
+function versions(rows: readonly Row[]): string {
+  const loads = new Map<string, readonly number[]>()
+  for (const { date, agent, version, machine, loadAverage, sideBySide } of rows.flatMap(({ series }) =>
+    series.flatMap((one) => one.runs),
+  )) {
+    const title = `${agent === 'patroni' ? 'Patroni' : 'Matriarch'} ${version}${sideBySide ? ' †' : ''}`
+    const key = [date.slice(0, 10), title, machine].join(' | ')
+    loads.set(key, [...(loads.get(key) ?? []), loadAverage])
+  }
+  const lines = [...loads.keys()].sort().map((key) => {
+    const all = loads.get(key) ?? []
+    return [key, `${Math.min(...all)} to ${Math.max(...all)}`]
+  })
+  return section('Machines and versions', ['Date', 'Agent', 'Machine', 'Load average, with the benchmark'], lines)
+}
+
+/** The median and the worst of a figure. A cell hides neither a failed run, nor two writers, nor an outage that only the repair ended. */
+function cell(series: Series | undefined, figure: string): string {
+  if (series === undefined) return NOT_MEASURED
+  const times = valuesOf(series, figure)
+  const failed = series.runs.filter(({ failure }) => failure !== undefined).length
+  const unrepaired = total(series, 'untilRepair')
+  const notes = [
+    ...(failed > 0 ? [`${failed} failed`] : []),
+    ...(unrepaired > 0 ? [`${unrepaired} ended only with the repair`] : []),
+    ...(figure === 'gapMs' && total(series, 'dualWriteMs') > 0 ? ['**two writers**'] : []),
   ]
+  if (times.length === 0) return notes.join(', ') || NOT_MEASURED
+  const mark = series.runs.some(({ sideBySide }) => sideBySide) ? ' †' : ''
+  return [`${seconds(median(times))} / ${seconds(Math.max(...times))} (${times.length})${mark}`, ...notes].join(', ')
 }
 
-function rangeOf(times: readonly number[]): string {
-  return times.length === 1 ? '' : `${seconds(Math.min(...times))} to ${seconds(Math.max(...times))}`
+export function lostOf(series: Series | undefined): string {
+  return series === undefined || valuesOf(series, 'lost').length === 0 ? '-' : String(total(series, 'lost'))
 }
 
-function rejoined(row: Row, series: Series): readonly (readonly string[])[] {
-  const times = valuesOf(series, 'rejoinMs')
-  if (times.length === 0) return []
-  return [[titleOf(row), series.title, String(times.length), seconds(median(times)), rangeOf(times), loadOf(series)]]
-}
-
-function routed(row: Row, series: Series): readonly (readonly string[])[] {
-  const runs = series.runs.filter(({ figures }) => 'routerGapMs' in figures)
-  if (runs.length === 0) return []
-  const more = runs.map(({ figures }) => (figures['routerGapMs'] ?? 0) - (figures['gapMs'] ?? 0))
-  const figures = [median(valuesOf({ runs }, 'routerGapMs')), median(more), Math.max(...more)]
-  return [[titleOf(row), series.title, String(runs.length), ...figures.map(seconds)]]
+function titleOf({ scenario, conditions }: Row): string {
+  return [`\`${scenario}\``, ...specialOf(conditions)].join(', ')
 }
 
 function resultOf(scenario: string, series: Series): string {
@@ -165,11 +251,8 @@ function resultOf(scenario: string, series: Series): string {
       return `${usual('listCpuMs')} ms of CPU; a bare Node.js takes ${usual('bareCpuMs')} ms`
     case 'faulty-switchover':
       return `${totals('moved', 'refused', 'resumed')}; rows: ${totals('acknowledged', 'lost')}`
-    case 'diverged-commits':
-      return totals('lostRows', 'reportedCommits')
     default:
-      // The worst run counts: a median would hide it.
-      return `two members accept writes for ${Math.max(...valuesOf(series, 'dualWriteMs'))} ms`
+      return totals('lostRows', 'reportedCommits')
   }
 }
 
@@ -178,11 +261,12 @@ function runCount({ runs }: Series): string {
   return `${runs.length - failed}${failed > 0 ? `, and ${failed} failed` : ''}`
 }
 
-const loadOf = ({ runs }: Series): string => median(runs.map(({ loadAverage }) => loadAverage)).toFixed(1)
 const total = (series: Series, figure: string): number => valuesOf(series, figure).reduce((sum, each) => sum + each, 0)
 
-function table(title: string, header: readonly string[], rows: readonly (readonly string[])[]): string {
-  if (rows.length === 0) return ''
-  const lines = [header, header.map(() => '---'), ...rows].map((cells) => `| ${cells.join(' | ')} |`)
-  return `## ${title}\n\n${lines.join('\n')}\n`
+function section(title: string, header: readonly string[], rows: readonly (readonly string[])[]): string {
+  return rows.length === 0 ? '' : `## ${title}\n\n${table(header, rows)}`
+}
+
+export function table(header: readonly string[], rows: readonly (readonly string[])[]): string {
+  return [header, header.map(() => '---'), ...rows].map((cells) => `| ${cells.join(' | ')} |\n`).join('')
 }

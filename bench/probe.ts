@@ -1,99 +1,137 @@
 import { randomInt } from 'node:crypto'
 import { longestOutage } from '../src/ctl/drill/checker.ts'
-import { CountingClients } from '../test/harness/counting-clients.ts'
+import type { Commit } from '../src/ctl/drill/record.ts'
+import type { End } from '../test/chaos/gray-faults.ts'
 import { DrillClients } from '../test/harness/drill-clients.ts'
+import { isArmed } from '../test/harness/fast-failover.ts'
 import type { Member } from '../test/harness/member.ts'
+import { Session } from '../test/harness/sql.ts'
 import { sleep, until } from '../test/harness/wait.ts'
 import { type Bench, HEAL_MS } from './bench.ts'
 import { startLoad } from './load.ts'
+import { startMix } from './mix.ts'
 import type { Figures } from './run.ts'
 
-const OUTAGE_LIMIT_MS = 180_000
+const OUTAGE_LIMIT_MS = 120_000
 /** The sessions of a killed postmaster end within this time. */
 const AFTERMATH_MS = 100
-/** The limit is longer than any outage: it is the router that has to end a session with a lost host. */
-const ROUTED = { perSecond: 100, table: 'routed', limitMs: 120_000 }
+/** Fast failover counts as armed again when it has stayed so for this long. */
+const ARMED_MS = 1000
+
+/** What a step of a run can use. */
+export interface Moment {
+  readonly clients: DrillClients
+  /** Registers the repair of a fault. It runs when commits have resumed, or when the run fails. */
+  readonly repair: (end: End) => void
+}
 
 export interface Probe {
   readonly before?: (old: Member) => Promise<void>
-  /** The outage depends on when the event falls between two renewals of the lease, so that moment is chosen at random. */
+  /** The outage depends on when the event falls between two cycles of the agent, so that moment is chosen at random. */
   readonly waitsForLease?: boolean
   /** Runs under the writes, just before the event. It may hold them up, so the outage then counts from the event. */
-  readonly load?: (old: Member) => Promise<void>
-  readonly act: (old: Member) => Promise<void>
+  readonly load?: (old: Member, moment: Moment) => Promise<void>
+  readonly act: (old: Member, moment: Moment) => Promise<void>
   /** The same member may be the primary afterwards. */
   readonly inPlace?: boolean
+  /** Measures for how long the successor leads without fast failover. */
+  readonly timesArming?: boolean
   /** How long to go on writing after writes were possible again. */
   readonly watchMs?: number
   readonly after?: (old: Member) => Promise<void>
 }
 
-/** Asks the new primary itself, because the agents publish a state up to `loop_wait` later. */
-async function streamsFrom(primary: Member, old: Member, startedAt: number): Promise<Figures> {
-  const streams = `SELECT FROM pg_stat_replication WHERE application_name = $1 AND state = 'streaming'`
-  await until(`${old.name} streams`, HEAL_MS, () =>
-    sleep(200).then(async () => (await primary.sql(streams, [old.name])).length > 0),
-  )
-  return { rejoinMs: Math.ceil(performance.now() - startedAt) }
-}
-
 /** Writes to every member while something happens to the cluster. */
-export async function probe(
-  { cluster, pooler, timing, hasFastFailover, options }: Bench,
-  { before, waitsForLease = false, load: extraLoad, act, inPlace = false, watchMs = 1000, after }: Probe,
-): Promise<Figures> {
-  const old = await cluster.healthy(HEAL_MS)
-  await before?.(old)
-  if (waitsForLease) await sleep(randomInt(hasFastFailover ? 300 : timing.loopWait * 1000))
-  const load = await startLoad(old, options.conditions.load)
-  let writer: DrillClients | undefined
-  let routed: CountingClients | undefined
+export async function probe(bench: Bench, steps: Probe): Promise<Figures> {
+  const { cluster, router, timing, hasFastFailover, options } = bench
+  const { inPlace = false, watchMs = 1000 } = steps
+  const old = await bench.healthy()
+  await steps.before?.(old)
+  const repairs: End[] = []
+  const repairAll = async (): Promise<void> => {
+    for (const end of repairs.splice(0)) await end()
+  }
+  const clients = await DrillClients.start(cluster, {
+    everyMs: options.everyMs,
+    ...(router && { application: router }),
+  })
+  const moment: Moment = { clients, repair: (end) => void repairs.push(end) }
+  const direct = (): readonly Commit[] => clients.commits.filter(({ target }) => target !== null)
+  const routed = (): readonly Commit[] => clients.commits.filter(({ target }) => target === null)
+  const commitsGoOn = async (): Promise<void> => {
+    const now = performance.now()
+    for (const commits of router ? [direct, routed] : [direct])
+      await until('commits go on', OUTAGE_LIMIT_MS, () => commits().some(({ sentAt }) => sentAt > now))
+  }
   try {
-    const direct = await DrillClients.start(cluster)
-    writer = direct
-    routed = pooler ? await CountingClients.start(pooler.address, ['keep'], ROUTED) : undefined
-    await sleep(1500)
-    await extraLoad?.(old)
+    const load = await startLoad(old, options.conditions)
+    repairs.push(load.stop)
+    if (options.conditions.load === 'mixed') repairs.push(await startMix(bench.world, old, bench.runs))
+    await commitsGoOn()
+    await sleep(1000 + (steps.waitsForLease ? randomInt(hasFastFailover ? 500 : timing.loopWait * 1000) : 0))
+    await steps.load?.(old, moment)
     const since = performance.now()
-    await act(old)
+    await steps.act(old, moment)
     const actedAt = performance.now()
-    const first = await until('writes go on', OUTAGE_LIMIT_MS, () =>
-      direct.commits.find((row) =>
-        inPlace ? row.sentAt > actedAt + AFTERMATH_MS : row.sentAt > since && row.target !== old.name,
+    const first = await until('commits resume', OUTAGE_LIMIT_MS, () =>
+      direct().find(({ sentAt, target, isLate }) =>
+        inPlace ? sentAt > actedAt + AFTERMATH_MS && !isLate : sentAt > since && target !== old.name,
       ),
     )
     const next = cluster.member(first.target ?? '')
-    await routed?.goOn(OUTAGE_LIMIT_MS)
-    await sleep(watchMs)
-    await load.stop()
-    await routed?.stop()
-    await after?.(old)
-    await direct.stop()
-    const healing = performance.now()
-    const isRestarted = !old.isRunning && next !== old
+    const unarmed = steps.timesArming && hasFastFailover ? { unarmedMs: await unarmedMs(next, first.at) } : {}
+    await sleep(Math.max(0, first.at + watchMs - performance.now()))
+    await repairAll()
+    await steps.after?.(old)
+    // A former primary that wakes or is reconnected gets the time to acknowledge what it should not.
+    if (old.isRunning && next !== old && steps.waitsForLease) await sleep(1000)
+    await commitsGoOn()
+    await clients.stop()
+    const rejoin = !old.isRunning && next !== old ? { rejoinMs: await rejoinMs(old, next) } : {}
     await cluster.revive()
-    const rejoin = isRestarted ? await streamsFrom(next, old, healing) : {}
-    await until('the cluster heals', HEAL_MS, () => sleep(200).then(() => cluster.healthy(0)))
-    const { acknowledged, lost, twoWriters } = await direct.findings(since)
-    // `handoverMs` leaves out stalls before and after the change of primary, such as a CHECKPOINT causes on a slow disk.
-    const lastOnOld = direct.commits.findLast(({ target, at }) => target === old.name && at <= first.at)
-    const gapMs = (rows: Parameters<typeof longestOutage>[0]): number => {
-      const counted = extraLoad ? rows.map((row) => ({ ...row, at: Math.max(row.at, since) })) : rows
+    await bench.healthy()
+    const { acknowledged, lost, twoWriters } = await clients.findings(since)
+    const gapMs = (commits: readonly Commit[]): number => {
+      const counted = steps.load ? commits.filter(({ at }) => at > since) : commits
       return longestOutage(counted, since, since).ms
     }
     return {
-      gapMs: gapMs(direct.commits),
-      ...(routed ? { routerGapMs: gapMs(routed.acknowledged) } : {}),
-      ...(inPlace ? {} : { handoverMs: Math.ceil(first.at - (lastOnOld?.at ?? since)) }),
+      gapMs: gapMs(direct()),
+      ...(router && { routerGapMs: gapMs(routed()) }),
       dualWriteMs: Math.max(0, ...twoWriters.map(({ fromMs, toMs }) => Math.max(1, toMs - fromMs))),
       moved: Number(next !== old),
-      healedMs: Math.round(performance.now() - healing),
+      ...unarmed,
       ...rejoin,
       acknowledged,
       lost,
       ...load.figures,
     }
   } finally {
-    await Promise.all([load.stop(), writer?.stop(), routed?.stop()])
+    await Promise.all([repairAll(), clients.stop()])
   }
+}
+
+/** Starts the agent, and waits until the primary itself sees it stream, because the agents publish a state up to `loop_wait` later. */
+export async function rejoinMs(old: Member, primary: Member): Promise<number> {
+  const streams = `SELECT FROM pg_stat_replication WHERE application_name = $1 AND state = 'streaming'`
+  // A single session is used, because each login would take CPU time from the member that rejoins.
+  const session = await Session.open(primary.server, HEAL_MS)
+  try {
+    const startedAt = performance.now()
+    await old.start()
+    await until(`${old.name} streams`, HEAL_MS, async () => (await session.query(streams, [old.name])).length > 0)
+    return Math.ceil(performance.now() - startedAt)
+  } finally {
+    session.destroy()
+  }
+}
+
+/** The time from the primary's first commit until it is armed for good. Any short time in between in which it was armed counts too. */
+async function unarmedMs(primary: Member, firstCommitAt: number): Promise<number> {
+  let armedAt: number | null = null
+  const at = await until(`${primary.name} arms fast failover`, OUTAGE_LIMIT_MS, () => {
+    armedAt = isArmed(primary) ? (armedAt ?? performance.now()) : null
+    return armedAt !== null && performance.now() - armedAt >= ARMED_MS && armedAt
+  })
+  return Math.ceil(at - firstCommitAt)
 }

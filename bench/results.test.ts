@@ -1,17 +1,22 @@
 import assert from 'node:assert/strict'
+import { readFileSync } from 'node:fs'
 import { test } from 'node:test'
-import { chart } from './chart.ts'
-import { DEFAULT_TIMING } from './conditions.ts'
-import { page, tables } from './page.ts'
-import { median, outageRows } from './rows.ts'
+import { type Conditions, DEFAULT_TIMING } from './conditions.ts'
+import { page } from './page.ts'
+import { withFigures } from './readme.ts'
+import { RESULTS, recordedRuns } from './results.ts'
+import { median } from './rows.ts'
 import type { Figures, Run } from './run.ts'
+
+const USUAL: Conditions = { load: 'idle', busySeconds: 0, dcs: null, timing: DEFAULT_TIMING, settings: {} }
+const README = readFileSync('README.md', 'utf8')
 
 function run(figures: Figures, changes: Partial<Run> = {}): Run {
   return {
-    scenario: 'switchover',
+    scenario: 'host-silent',
     agent: 'matriarch',
     version: 'a',
-    conditions: { load: 'busy', dcs: 'etcd3', dcsLeader: false, loopback: false, timing: DEFAULT_TIMING },
+    conditions: USUAL,
     date: '2026-01-01T00:00:00Z',
     machine: '2 CPUs',
     loadAverage: 0.5,
@@ -20,47 +25,81 @@ function run(figures: Figures, changes: Partial<Run> = {}): Run {
   }
 }
 
+/** The cells of the table row that begins with `title`, without that title. */
+function cellsOf(text: string, title: string): readonly string[] {
+  const line = text.split('\n').find((one) => one.startsWith(`| ${title} |`)) ?? assert.fail(`no row ${title}`)
+  return line.slice(2, -2).split(' | ').slice(1)
+}
+
+test('the page and the README have the figures of the recorded runs', () => {
+  const runs = recordedRuns(RESULTS)
+  const advice = 'run: npm run bench -- failover --page-only'
+  assert.equal(readFileSync(`${RESULTS}/failover.md`, 'utf8'), page(runs), advice)
+  assert.equal(README, withFigures(README, runs), advice)
+})
+
 test('the median of an even number of runs lies between the two in the middle', () => {
   assert.equal(median([5, 1, 3]), 3)
   assert.equal(median([4, 1, 3, 2]), 2.5)
   assert.ok(Number.isNaN(median([])))
 })
 
-test('a row uses only the runs of the version measured last, counts failed runs, and rounds an outage up', () => {
+test('a cell uses only the runs of the version measured last, counts failed runs, rounds up, and says if it has no run', () => {
   const runs = [
-    run({ gapMs: 100 }, { version: 'earlier' }),
-    run({ gapMs: 3000 }, { agent: 'patroni', version: '4.1.5' }),
-    ...[300, 401, 900].map((gapMs) => run({ gapMs })),
+    run({ gapMs: 100, lost: 5 }, { version: 'earlier' }),
+    run({ gapMs: 30_000, lost: 2 }, { agent: 'patroni', version: '4.1.5', sideBySide: 6 }),
+    ...[300, 401, 900].map((gapMs) => run({ gapMs, lost: 0 })),
     run({}, { failure: 'not within 60 s' }),
   ]
-  const [ours, theirs] = tables(runs).split('\n').slice(4)
-  assert.match(ours ?? '', /switchover, busy .* 3, and 1 failed \| 0\.41 \| 0\.30 to 0\.90 \| 0 \|/)
-  assert.match(theirs ?? '', /Patroni 4\.1\.5 \| 1 \| 3\.00 \|/)
-  const widths = [...chart(outageRows(runs)).matchAll(/width="(\d+)"[^\n]*>\d+\.\d\d</g)].map(([, width]) => width)
-  assert.deepEqual(widths, ['59', '440'])
+  assert.deepEqual(cellsOf(page(runs), "The primary's host goes silent").slice(0, 4), [
+    '0.41 / 0.90 (3), 1 failed',
+    'not measured yet',
+    '30.00 / 30.00 (1) †',
+    '0 / - / 2',
+  ])
+  const readme = withFigures(README, runs)
+  assert.deepEqual(cellsOf(readme, "Matriarch, the quick start's cluster with fast failover"), [
+    '3, and 1 failed',
+    '0.41',
+    '0.90',
+    '0',
+  ])
+  assert.equal(cellsOf(readme, 'Matriarch without fast failover')[0], 'not measured yet')
 })
 
-test('the table shows the worst run of a scenario in which two members accept writes', () => {
-  const runs = [0, 4, 0].map((dualWriteMs) => run({ dualWriteMs }, { scenario: 'agent-killed' }))
-  assert.match(tables(runs), /accept writes for 4 ms/)
+test('a cell shows a single run with two writers, and an outage that only the repair ended', () => {
+  const runs = [0, 4, 0].map((dualWriteMs) =>
+    run({ gapMs: 45_000, dualWriteMs, untilRepair: 1 }, { scenario: 'disk-hung' }),
+  )
+  assert.equal(
+    cellsOf(page(runs), "The primary's disk hangs")[0],
+    '45.00 / 45.00 (3), 3 ended only with the repair, **two writers**',
+  )
 })
 
-test("only scenarios that have measured the old primary's rejoin get a row in the rejoin table", () => {
-  const runs = [7000, 9000].map((rejoinMs) => run({ gapMs: 1500, rejoinMs }, { scenario: 'host-lost' }))
-  const [, rejoins = ''] = tables([...runs, run({ gapMs: 300 })]).split('streams again')
-  assert.match(rejoins, /host killed, busy \| Matriarch, fast_failover \| 2 \| 8\.00 \| 7\.00 to 9\.00 \|/)
-  assert.doesNotMatch(rejoins, /switchover/)
+test('runs with another setting, load or release stay out of the first table, and get rows of their own', () => {
+  const text = page([
+    run({ gapMs: 1000 }, { conditions: { ...USUAL, settings: { fast_failover_timeout: 0.5 } } }),
+    run({ gapMs: 2000 }, { conditions: { ...USUAL, load: 'busy', busySeconds: 40 } }),
+    run({ gapMs: 3000 }, { agent: 'ea989bc5', version: 'ea989bc5' }),
+  ])
+  assert.equal(cellsOf(text, "The primary's host goes silent")[0], 'not measured yet')
+  assert.equal(cellsOf(text, '`host-silent`, `fast_failover_timeout` 0.5')[1], '1.00 / 1.00 (1)')
+  assert.equal(cellsOf(text, '`host-silent`, busy for 40 s')[1], '2.00 / 2.00 (1)')
+  assert.deepEqual(cellsOf(text, '`host-silent`').slice(0, 2), ['Matriarch at ea989bc5', '3.00 / 3.00 (1)'])
+  assert.deepEqual(
+    [...text.matchAll(/^- \*\*([a-z ]+)\*\*:/gm)].map(([, term]) => term),
+    ['busy'],
+  )
+})
+
+test('the times after a failover come from the runs of a silent host', () => {
+  const text = page([7000, 9000].map((rejoinMs) => run({ gapMs: 1500, rejoinMs, unarmedMs: 400 })))
+  assert.equal(cellsOf(text, 'The lost primary streams again')[0], '8.00 / 9.00 (2)')
+  assert.deepEqual(cellsOf(text, 'Fast failover is unarmed after the first commit'), ['0.40 / 0.40 (2)', '-', '-'])
 })
 
 test('a figure that a run has not measured is left out of its row', () => {
   const figures = { pssMb: 40, cpuMsPerMinute: 60, storeRequestsPerMinute: 22 }
-  assert.match(tables([run(figures, { scenario: 'rest' })]), /send 22 DCS requests a minute \|/)
-})
-
-test('the results page explains the terms that its rows use, and no others', () => {
-  const terms = [...page([run({ gapMs: 1500 }, { scenario: 'host-lost' })]).matchAll(/^- \*\*(.+)\*\*:/gm)]
-  assert.deepEqual(
-    terms.map(([, term]) => term),
-    ['busy', 'killed'],
-  )
+  assert.match(page([run(figures, { scenario: 'rest' })]), /send 22 DCS requests a minute \|/)
 })

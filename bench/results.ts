@@ -1,9 +1,10 @@
 import { appendFileSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs'
-import { join } from 'node:path'
-import { chart } from './chart.ts'
+import { join, resolve } from 'node:path'
 import { page } from './page.ts'
-import { outageRows } from './rows.ts'
+import { withFigures } from './readme.ts'
 import type { Run } from './run.ts'
+
+export const RESULTS = 'bench/results'
 
 /** Appends, so that several commands may measure at the same time and an interrupted one keeps its runs. */
 export function record(folder: string, run: Run): void {
@@ -11,9 +12,15 @@ export function record(folder: string, run: Run): void {
   appendFileSync(join(folder, 'failover.jsonl'), `${JSON.stringify(run)}\n`)
 }
 
-export function writePage(folder: string): void {
+export function recordedRuns(folder: string): readonly Run[] {
   const lines = readFileSync(join(folder, 'failover.jsonl'), 'utf8').split('\n')
-  const runs = lines.filter((line) => line !== '').map((line) => JSON.parse(line) as Run)
+  return lines.filter((line) => line !== '').map((line) => JSON.parse(line) as Run)
+}
+
+/** Only the project's own results go into the README. */
+export function writePages(folder: string): void {
+  const runs = recordedRuns(folder)
   writeFileSync(join(folder, 'failover.md'), page(runs))
-  writeFileSync(join(folder, 'failover.svg'), chart(outageRows(runs)))
+  if (resolve(folder) === resolve(RESULTS))
+    writeFileSync('README.md', withFigures(readFileSync('README.md', 'utf8'), runs))
 }

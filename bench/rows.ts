@@ -1,5 +1,5 @@
 import { isDeepStrictEqual } from 'node:util'
-import { AGENT_TITLES, type Conditions, DEFAULT_TIMING, LOADS } from './conditions.ts'
+import { AGENT_TITLES, type Conditions, DEFAULT_TIMING } from './conditions.ts'
 import type { Run } from './run.ts'
 
 /** The runs of one agent in one row. */
@@ -16,25 +16,11 @@ export interface Row {
   readonly series: readonly Series[]
 }
 
-export const EVENT_TITLES: Readonly<Record<string, string>> = {
-  'host-lost': 'host killed',
-  'host-lost-quorum': 'host killed, quorum mode',
-  'host-lost-short': 'host killed, quorum mode, timeout 0.5 s',
-  'host-silent-quorum': 'host silent, quorum mode',
-  'host-lost-archive-hangs': 'host killed, quorum mode, restore_command hangs',
-  'host-lost-bulk-load': 'host killed, quorum mode, standbys 50 MB behind',
-  'site-lost': 'site silent, five members, quorum mode',
-  'disk-hung': 'disk hangs, quorum mode, primary_stall_timeout 5',
-  'host-silent': 'host silent',
-  switchover: 'switchover',
-  'switchover-quorum': 'switchover, quorum mode',
-  crash: 'crash',
-  'crash-failover': 'crash, primary_start_timeout 0',
-  'crash-sync': 'crash, synchronous mode',
-  'replicas-upgraded': 'both replicas upgraded at once',
-  'standby-lost': 'synchronous standby killed',
-  'standby-silent': 'synchronous standby silent',
-}
+/** A hung disk is repaired after this time, unless commits have resumed. */
+export const HANG_MS = 45_000
+export const DCS_OUTAGE_MS = 30_000
+/** The time from the successor's first commit to the second loss. */
+export const SECOND_LOSS_MS = 300
 
 export function median(values: readonly number[]): number {
   const sorted = values.toSorted((a, b) => a - b)
@@ -52,24 +38,22 @@ export function seconds(ms: number): string {
   return (Math.ceil(ms / 10) / 100).toFixed(2)
 }
 
-/** What differs from etcd v3, namespaces and the default timing. */
-export function specialOf({ dcs, dcsLeader, loopback, timing }: Conditions): readonly string[] {
+/** What differs from the idle quick start's cluster. */
+export function specialOf({ load, busySeconds, dcs, timing, settings }: Conditions): readonly string[] {
   const { ttl, loopWait, retryTimeout } = timing
   return [
-    ...(dcs === 'etcd3' ? [] : [dcs === 'etcd' ? 'etcd v2' : dcs]),
-    ...(dcsLeader ? ['led the DCS'] : []),
-    ...(loopback ? ['loopback'] : []),
-    ...(isDeepStrictEqual(timing, DEFAULT_TIMING) ? [] : [`timing ${ttl}/${loopWait}/${retryTimeout}`]),
+    ...{ idle: [], mixed: ['mixed load'], busy: [`busy for ${busySeconds} s`] }[load],
+    ...(dcs === null ? [] : [`plain cluster with ${dcs === 'etcd' ? 'etcd v2' : dcs}`]),
+    ...(isDeepStrictEqual(timing, DEFAULT_TIMING)
+      ? []
+      : [`\`ttl\` ${ttl}, \`loop_wait\` ${loopWait}, \`retry_timeout\` ${retryTimeout}`]),
+    ...Object.entries(settings).map(([key, value]) => `\`${key}\` ${String(value)}`),
   ]
-}
-
-export function titleOf({ scenario, conditions }: Row): string {
-  return [EVENT_TITLES[scenario] ?? scenario, conditions.load, ...specialOf(conditions)].join(', ')
 }
 
 /** Of each agent in each row, only the version that was measured last counts. */
 export function rowsOf(runs: readonly Run[]): readonly Row[] {
-  return groups(runs, (run) => JSON.stringify([run.scenario, run.conditions])).map((row) => ({
+  return groups(runs, (run) => JSON.stringify([run.scenario, specialOf(run.conditions)])).map((row) => ({
     scenario: row[0].scenario,
     conditions: row[0].conditions,
     series: groups(row, ({ agent }) => agent)
@@ -78,21 +62,9 @@ export function rowsOf(runs: readonly Run[]): readonly Row[] {
   }))
 }
 
-/** The rows of the events, the usual conditions first. */
-export function outageRows(runs: readonly Run[]): readonly Row[] {
-  const key = ({ scenario, conditions }: Row): string =>
-    [
-      specialOf(conditions).join(' '),
-      String(rank(Object.keys(EVENT_TITLES), scenario)).padStart(2, '0'),
-      LOADS.indexOf(conditions.load),
-    ].join('\0')
-  return rowsOf(runs.filter(({ scenario }) => scenario in EVENT_TITLES)).toSorted((a, b) => (key(a) < key(b) ? -1 : 1))
-}
-
 function latestSeries(runs: Group<Run>): Series {
   const { agent, version } = runs.at(-1) ?? runs[0]
-  const title =
-    agent === 'patroni' ? `Patroni ${version}` : (AGENT_TITLES[agent] ?? `Matriarch at ${agent}, fast_failover`)
+  const title = agent === 'patroni' ? `Patroni ${version}` : (AGENT_TITLES[agent] ?? `Matriarch at ${agent}`)
   return { agent, title, runs: runs.filter((run) => run.version === version) }
 }
 

@@ -13,6 +13,8 @@ export interface Run {
   readonly machine: string
   /** The one-minute load average at the end of the run, including the benchmark's own processes. */
   readonly loadAverage: number
+  /** How many clusters had faults at the same time, if this one was not alone. */
+  readonly sideBySide?: number
   readonly figures: Figures
   /** Why the run did not finish. */
   readonly failure?: string

@@ -5,20 +5,14 @@ import type { Member } from '../test/harness/member.ts'
 import { query } from '../test/harness/sql.ts'
 import { sleep, until } from '../test/harness/wait.ts'
 import { type Bench, HEAL_MS } from './bench.ts'
+import { probe } from './probe.ts'
 import type { Figures } from './run.ts'
-import { loseHosts, type Scenario } from './scenarios.ts'
+import type { Scenario } from './scenarios.ts'
 
-/** As `matriarch init` writes it. */
-const QUORUM = {
-  settings: { synchronous_mode: 'quorum', synchronous_mode_strict: true, maximum_lag_on_failover: 1_048_576 },
-  isLossless: true,
-  repeats: true,
-}
-
-/** The primary's host is killed while WAL does not flow as it should. */
+/** The primary's host goes silent while WAL does not flow as it should. */
 export const SLOW_WAL: readonly Scenario[] = [
-  { name: 'host-lost-archive-hangs', ...QUORUM, run: withHangingArchive },
-  { name: 'host-lost-bulk-load', ...QUORUM, run: afterBulkLoad },
+  { name: 'host-lost-archive-hangs', run: withHangingArchive },
+  { name: 'host-lost-bulk-load', run: afterBulkLoad },
 ]
 
 /** The name of a marker file beside the data directory, which is the working directory of `restore_command`. */
@@ -33,9 +27,13 @@ async function withHangingArchive(bench: Bench): Promise<Figures> {
   }
   await useRestoreCommand(cluster, RESTORE_COMMAND)
   try {
-    await bench.ready(QUORUM.settings)
+    await bench.ready()
     for (const file of files) writeFileSync(file, '')
-    return await loseHosts(bench, 'killed', (old) => [old], { after: async () => repair() })
+    return await probe(bench, {
+      waitsForLease: true,
+      act: async (old, moment) => moment.repair(await bench.silence(old)),
+      after: async () => repair(),
+    })
   } finally {
     repair()
     await cluster.revive()
@@ -62,10 +60,13 @@ const LEAST_LAG_BYTES = 50 * 2 ** 20
 
 /** Commits wait behind the load until the host is lost, so the outage counts from that moment. */
 async function afterBulkLoad(bench: Bench): Promise<Figures> {
-  const { cluster, hosts } = bench
+  const { cluster, world } = bench
   const primary = await cluster.healthy(HEAL_MS)
   await primary.sql('DROP TABLE IF EXISTS bulk')
-  let speedUp: (() => Promise<void>) | null = await hosts.throttle(primary, LINK_KBIT)
+  let speedUp: (() => Promise<void>) | null = await world.network.slow(primary.name, {
+    kind: 'throttle',
+    kbit: LINK_KBIT,
+  })
   const after = async (): Promise<void> => {
     await speedUp?.()
     speedUp = null
@@ -84,7 +85,7 @@ async function afterBulkLoad(bench: Bench): Promise<Figures> {
   }
   try {
     return {
-      ...(await loseHosts(bench, 'killed', (old) => [old], { load, after })),
+      ...(await probe(bench, { load, act: async (old, { repair }) => repair(await bench.silence(old)), after })),
       lagMb: Math.floor(lagBytes / 2 ** 20),
     }
   } finally {

@@ -16,7 +16,6 @@ const AHEAD_S = 3600
 export const STORE_TRAPS: readonly Scenario[] = [
   {
     name: 'consul-agent-leaves',
-    repeats: true,
     stores: ['consul'],
     async prepare({ cluster: { members, store } }) {
       for (const { name, config } of members)
@@ -40,7 +39,6 @@ export const STORE_TRAPS: readonly Scenario[] = [
   },
   {
     name: 'session-cut',
-    repeats: true,
     stores: ['consul', 'zookeeper'],
     run(bench) {
       const { cluster, timing } = bench
@@ -56,7 +54,6 @@ export const STORE_TRAPS: readonly Scenario[] = [
   },
   {
     name: 'clocks-ahead',
-    repeats: true,
     stores: ['kubernetes'],
     async prepare({ cluster: { members } }) {
       const library = libraryOfFaketime()

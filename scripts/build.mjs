@@ -35,7 +35,6 @@ const PROGRAMS = [
   { entry: 'bench/requests/main.ts', file: '.build/tools/store-requests.cjs' },
   { entry: 'bench/operator/main.ts', file: '.build/tools/operator-campaign.cjs' },
   { entry: 'bench/gray/main.ts', file: '.build/tools/gray-failures.cjs' },
-  { entry: 'bench/losses/main.ts', file: '.build/tools/host-losses.cjs' },
   { entry: 'test/chaos/main.ts', file: '.build/tools/chaos.cjs' },
   { entry: 'test/security/main.ts', file: '.build/tools/siege.cjs' },
   { entry: 'packaging/manual/main.ts', file: '.build/tools/manual.cjs' },

@@ -4,8 +4,7 @@ set -euo pipefail
 cd "$(dirname "$0")/.."
 
 # The command, the name, the program below .build/, and what it is for.
-readonly OFFERS='bench failover tools/bench.cjs failover times and resources, idle and busy (root, or --loopback)
-bench host-losses tools/host-losses.cjs the distribution of failover times over 100 silent host losses (root)
+readonly OFFERS='bench failover tools/bench.cjs what each fault costs, beside Patroni, and the agent at rest (root, or --dcs)
 bench gray-failures tools/gray-failures.cjs hung disks, frozen processes and blocked ports (root)
 bench warm-standbys tools/warm-standbys.cjs throughput after a change of primary (root)
 bench store-requests tools/store-requests.cjs the load on the DCS

@@ -1,10 +1,9 @@
 import { loadavg } from 'node:os'
 import { type End, endAll, repeat } from '../../test/chaos/gray-faults.ts'
-import { dualWrites, reignsOf } from '../../test/chaos/reigns.ts'
 import { armedPrimary, isArmed, replaceAgent } from '../../test/harness/fast-failover.ts'
 import type { Member } from '../../test/harness/member.ts'
 import { sleep } from '../../test/harness/wait.ts'
-import { gapsOf, gapsText } from './gaps.ts'
+import { account, outageOf, outageText } from './clients.ts'
 import { type RunOptions, type Scene, slowly, withScene } from './scene.ts'
 
 const SETTINGS = { ttl: 30, loop_wait: 10, retry_timeout: 10, fast_failover: true }
@@ -81,7 +80,7 @@ export function fastSoak(
   const chosen = timeout === undefined ? {} : { synchronous_mode: 'quorum', fast_failover_timeout: timeout }
   const setup = hasOnlyLoss ? { quickStart: 3, settings: chosen } : { settings: { ...SETTINGS, ...chosen } }
   return withScene(setup, options, async (scene) => {
-    const { writers, world } = scene
+    const { clients, world } = scene
     const phases = Object.entries(phasesWith(conditions))
     const forMs = (minutes * 60_000) / (ROUNDS * phases.length)
     let primary = await armedPrimary(world.cluster, 120_000)
@@ -99,17 +98,15 @@ export function fastSoak(
       primary = leader
       say((await scene.ctl('why')).stdout)
     }
-    await writers.stop()
-    const lost = await writers.missingOn(primary)
-    const splitBrains = dualWrites(reignsOf(writers.writes)).length
-    const rows = `${writers.writes.length} rows acknowledged, ${lost} lost`
-    say(`${failovers} failovers or restarts, ${splitBrains} split-brains; ${rows}`)
-    return failovers === 0 && splitBrains === 0 && lost === 0
+    const { acknowledged, lost, hadTwoWriters } = await account(clients, primary)
+    const rows = `${acknowledged} rows acknowledged, ${lost} lost`
+    say(`${failovers} failovers or restarts, ${hadTwoWriters ? 'a' : 'no'} split-brain; ${rows}`)
+    return failovers === 0 && !hadTwoWriters && lost === 0
   })
 }
 
 async function runPhase(scene: Scene, troubles: readonly Trouble[], forMs: number): Promise<readonly string[]> {
-  const { primary, writers } = scene
+  const { primary, clients } = scene
   const from = performance.now()
   const logFrom = primary.logSize()
   const samples: { readonly load: number; readonly armed: number }[] = []
@@ -123,7 +120,7 @@ async function runPhase(scene: Scene, troubles: readonly Trouble[], forMs: numbe
     ((to - from) / 60_000).toFixed(1),
     String(Math.floor(mean('armed'))),
     String(primary.logSince(logFrom).split('the peer lease expired but').length - 1),
-    gapsText({ ...gapsOf(writers.times('open session'), from, to), totalMs: 0 }),
+    outageText(outageOf(clients.sessions, from, to)),
     mean('load').toFixed(1),
     Math.max(...samples.map(({ load }) => load)).toFixed(1),
   ]

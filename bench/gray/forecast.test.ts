@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { forecastOn, hasComeTrue } from './forecast.ts'
 
-const gap = (longestMs: number, isOpen = false) => ({ longestMs, totalMs: longestMs, isOpen })
+const gap = (ms: number, isOpen = false) => ({ ms, isOver: !isOpen })
 
 test('a forecast has come true if writes return at most 2 s after the predicted time, or stay down as predicted', () => {
   const fast = forecastOn(

@@ -1,4 +1,4 @@
-import type { Gaps } from './gaps.ts'
+import type { Outage } from '../../src/ctl/drill/checker.ts'
 
 /** A failover may take this much longer than `status` said. */
 const TOLERANCE_MS = 2000
@@ -9,8 +9,8 @@ export function forecastOn(screen: string): string {
 }
 
 /** A forecast without a time, such as "unknown", is never true here: each scenario begins with a settled cluster. */
-export function hasComeTrue(forecast: string, { longestMs, isOpen }: Gaps): boolean {
-  if (/^(no failover|.* would lead but take no writes)/.test(forecast)) return isOpen
+export function hasComeTrue(forecast: string, { ms, isOver }: Pick<Outage, 'ms' | 'isOver'>): boolean {
+  if (/^(no failover|.* would lead but take no writes)/.test(forecast)) return !isOver
   const seconds = /^[^,]* takes over, (?:after|within) about ([\d.]+) s/.exec(forecast)?.[1]
-  return seconds !== undefined && !isOpen && longestMs <= Number(seconds) * 1000 + TOLERANCE_MS
+  return seconds !== undefined && isOver && ms <= Number(seconds) * 1000 + TOLERANCE_MS
 }

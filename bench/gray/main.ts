@@ -2,9 +2,9 @@ import { parseArgs } from 'node:util'
 import { exitAfterOutput } from '../../src/system/exit.ts'
 import { tryMachine } from '../../test/chaos/machine.ts'
 import type { Kind } from '../../test/harness/patroni.ts'
+import { outageText } from './clients.ts'
 import { fastSoak } from './fast-soak.ts'
 import { hasComeTrue } from './forecast.ts'
-import { gapsText } from './gaps.ts'
 import { type Measurement, measure } from './measure.ts'
 import { SCENARIOS, type Scenario } from './scenarios.ts'
 import type { RunOptions } from './scene.ts'
@@ -97,8 +97,8 @@ async function measureAll(names: readonly string[], options: RunOptions): Promis
 
 function cells(result: Measurement): readonly string[] {
   return [
-    gapsText(result.newConnections),
-    gapsText(result.openSessions),
+    outageText(result.newConnections),
+    outageText(result.openSessions),
     String(result.lost),
     result.hadTwoWriters ? 'YES' : 'no',
     ...[result.newPrimaryAfterMs, result.namedAfterMs].map((ms) => (ms === null ? '-' : (ms / 1000).toFixed(1))),
@@ -111,7 +111,7 @@ function missedTargets(
   { target, settings, quickStart, isPlanned, atMost, mayEndUnseen, failsOverWithin, forecast }: Scenario,
   result: Measurement,
 ): readonly string[] {
-  const gapMs = Math.max(result.newConnections.longestMs, result.openSessions.longestMs)
+  const gapMs = Math.max(result.newConnections.ms, result.openSessions.ms)
   const missed = {
     [`at most ${target} s`]: target !== undefined && gapMs > target * 1000,
     'no row lost': result.lost > 0 && Boolean(isPlanned ?? quickStart ?? settings?.['synchronous_mode']),

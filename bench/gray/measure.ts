@@ -1,12 +1,12 @@
 import { loadavg } from 'node:os'
+import type { Outage } from '../../src/ctl/drill/checker.ts'
 import { repeat } from '../../test/chaos/gray-faults.ts'
-import { dualWrites, reignsOf } from '../../test/chaos/reigns.ts'
+import { OUTAGE_MS } from '../../test/chaos/outages.ts'
 import { sleep } from '../../test/harness/wait.ts'
+import { account, type Clients, outageOf, stopClients } from './clients.ts'
 import { forecastOn } from './forecast.ts'
-import { type Gaps, gapsOf } from './gaps.ts'
 import type { Scenario } from './scenarios.ts'
 import { type RunOptions, type Scene, slowly, withScene } from './scene.ts'
-import type { Writers } from './writers.ts'
 
 const WATCH_SECONDS = { atLeast: 8, atMost: 75, forCause: 40 } as const
 const STATUS_PAUSE_MS = 3000
@@ -16,8 +16,8 @@ const STEADY_MS = 3000
 const AFTERMATH_MS = 4000
 
 export interface Measurement {
-  readonly newConnections: Gaps
-  readonly openSessions: Gaps
+  readonly newConnections: Outage
+  readonly openSessions: Outage
   readonly lost: number
   readonly hadTwoWriters: boolean
   /** The time until another member first acknowledged a write, or `null` if none did. */
@@ -32,7 +32,7 @@ export interface Measurement {
 /** One scenario on a new cluster. */
 export function measure(scenario: Scenario, options: RunOptions): Promise<Measurement> {
   return withScene(scenario, options, async (scene) => {
-    const { writers, world, primary } = scene
+    const { clients, world, primary } = scene
     const isOurs = options.agent === 'matriarch'
     const undo = await scenario.prepare?.(scene)
     const forecast = isOurs && scenario.forecast ? forecastOn((await scene.ctl('status')).stdout) : null
@@ -44,16 +44,17 @@ export function measure(scenario: Scenario, options: RunOptions): Promise<Measur
     options.trace('the fault ends')
     await Promise.all([undo?.(), end()])
     await sleep(AFTERMATH_MS)
-    await slowly('writes after the fault', async () => isSteady(writers))
-    await writers.stop()
+    await slowly('writes after the fault', async () => isSteady(clients))
+    await stopClients(clients)
     if (isOurs) await scene.ctl('why')
     const last = await slowly('a primary after the fault', () => world.cluster.writable(0))
-    const takeover = writers.writes.find(({ node, at }) => at < to && node !== primary.name)
+    const takeover = clients.sessions.commits.find(({ target, at }) => at < to && target !== primary.name)
+    const { lost, hadTwoWriters } = await account(clients, last)
     return {
-      newConnections: gapsOf(writers.times('new connection'), from, to),
-      openSessions: gapsOf(writers.times('open session'), from, to),
-      lost: await writers.missingOn(last),
-      hadTwoWriters: dualWrites(reignsOf(writers.writes)).length > 0,
+      newConnections: outageOf(clients.newConnections, from, to),
+      openSessions: outageOf(clients.sessions, from, to),
+      lost,
+      hadTwoWriters,
       newPrimaryAfterMs: takeover ? takeover.at - from : null,
       forecast,
       namedAfterMs,
@@ -83,8 +84,8 @@ async function watch(
     await sleep(250)
     const seconds = (performance.now() - from) / 1000
     const lacksFailover =
-      scenario.failsOverWithin !== undefined && scene.writers.writes.at(-1)?.node === scene.primary.name
-    const isOver = seconds >= atLeast && isSteady(scene.writers) && !lacksFailover
+      scenario.failsOverWithin !== undefined && scene.clients.sessions.commits.at(-1)?.target === scene.primary.name
+    const isOver = seconds >= atLeast && isSteady(scene.clients) && !lacksFailover
     if (seconds >= atMost || (isOver && (!lacksCause() || seconds >= forCause))) break
   }
   const to = performance.now()
@@ -102,7 +103,7 @@ function statements(screen: string): readonly string[] {
     .map((part) => part.replace(/\s+/g, ' '))
 }
 
-function isSteady(writers: Writers): boolean {
+function isSteady({ newConnections }: Clients): boolean {
   const now = performance.now()
-  return gapsOf(writers.times('new connection'), now - STEADY_MS, now).totalMs === 0
+  return outageOf(newConnections, now - STEADY_MS, now).ms < OUTAGE_MS
 }

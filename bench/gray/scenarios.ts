@@ -16,9 +16,9 @@ import { armedPrimary } from '../../test/harness/fast-failover.ts'
 import { signalHost } from '../../test/harness/host-processes.ts'
 import type { Member } from '../../test/harness/member.ts'
 import { sleep } from '../../test/harness/wait.ts'
+import { applicationAt } from './clients.ts'
 import { conflictWithVacuum, delayReplay, takeInodes } from './failover-faults.ts'
 import { type Scene, type Setup, slowly } from './scene.ts'
-import { applicationAt } from './writers.ts'
 
 type Step = (scene: Scene) => Promise<End> | End
 
@@ -160,25 +160,6 @@ const SILENT_PRIMARY: Scenario = {
   cause: HOST_LOST,
 }
 
-const LOST_PRIMARY = {
-  primary_silent: SILENT_PRIMARY,
-  primary_silent_sync: { ...SILENT_PRIMARY, settings: { ...DEFAULT_TIMING, synchronous_mode: true } },
-  primary_silent_raft: { ...SILENT_PRIMARY, isRaft: true },
-  // The host's kernel keeps running, and refuses connections.
-  primary_killed: { ...SILENT_PRIMARY, begin: ({ primary }) => primary.killHost().then(() => NOTHING) },
-  // The primary keeps running, and clients still reach it.
-  primary_isolated: {
-    ...SILENT_PRIMARY,
-    begin: ({ world: { network, cluster }, primary, standby, other }) =>
-      network.drop(
-        [standby, other, ...cluster.stores].flatMap(({ name }) => [
-          { from: name, to: primary.name, share: 1 },
-          { from: primary.name, to: name, share: 1 },
-        ]),
-      ),
-  },
-} as const satisfies Record<string, Scenario>
-
 /** Runs the step, and then waits for a settled cluster whose fast failover is armed. */
 function armedAfter(step?: (scene: Scene) => Promise<unknown>): Step {
   return async (scene) => {
@@ -209,7 +190,6 @@ const NO_INODES = {
 } as const satisfies Scenario
 
 const SLOW_FAILOVERS = {
-  quick_silent: QUICK_START,
   quick_conflict: {
     ...QUICK_START,
     prepare: async (scene) =>
@@ -247,12 +227,6 @@ const SLOW_FAILOVERS = {
 } as const satisfies Record<string, Scenario>
 
 export const SCENARIOS: Readonly<Record<string, Scenario>> = {
-  ...LOST_PRIMARY,
-  ...variants('fast', LOST_PRIMARY, ({ settings, isRaft }) => ({
-    settings: { ...settings, fast_failover: true },
-    prepare: ({ world }) => armedPrimary(world.cluster, 60_000).then(() => NOTHING),
-    target: isRaft ? 4 : 2,
-  })),
   ...SLOW_FAILOVERS,
   ...HUNG,
   disk_hang_raft: { ...HUNG.disk_hang, isRaft: true },
@@ -341,10 +315,10 @@ export const SCENARIOS: Readonly<Record<string, Scenario>> = {
   diverged: {
     prepare: (scene) => cutReplication(scene, [scene.standby, scene.other], 5000),
     begin: async (scene) => {
-      const { primary, writers } = scene
+      const { primary, clients } = scene
       const reconnect = await loseHost(scene, primary)
       return repeat(1000, async () => {
-        if (primary.isRunning || writers.writes.at(-1)?.node === primary.name) return
+        if (primary.isRunning || clients.sessions.commits.at(-1)?.target === primary.name) return
         await reconnect()
         await primary.start()
       })

@@ -7,7 +7,7 @@ import { type CtlResult, ctl } from '../../test/harness/ctl.ts'
 import type { ConfigDocument, Member } from '../../test/harness/member.ts'
 import { type Kind, Patroni } from '../../test/harness/patroni.ts'
 import { sleep, until } from '../../test/harness/wait.ts'
-import { Writers } from './writers.ts'
+import { type Clients, startClients } from './clients.ts'
 
 const TIMING = { ttl: 20, loopWait: 2, retryTimeout: 3 } as const
 const START_LIMIT_MS = 240_000
@@ -35,7 +35,7 @@ export interface RunOptions {
 /** A healthy cluster with clients that write. The roles are those before the fault. */
 export interface Scene {
   readonly world: World
-  readonly writers: Writers
+  readonly clients: Clients
   readonly primary: Member
   /** In synchronous mode, the synchronous standby. */
   readonly standby: Member
@@ -53,8 +53,14 @@ export async function withScene<T>(setup: Setup, options: RunOptions, use: (scen
   const timing = quickStart === null ? TIMING : DEFAULT_TIMING
   // Only the chaos runs need the library that slows and stops syncs.
   const machine = { ...options.machine, faketime: null, syncs: 'not needed' }
-  const world = await World.create({ mode: 'async', timing, machine, dcs, stores: ['etcd1'], quickStart })
-  const writers = new Writers()
+  const world = await World.create({
+    mode: 'async',
+    timing,
+    machine,
+    dcs,
+    stores: quickStart === null ? ['etcd1'] : [],
+    quickStart,
+  })
   const over = new AbortController()
   const interrupted = new Promise<never>((_, reject) =>
     options.signal.addEventListener('abort', () => reject(new Error('interrupted')), { signal: over.signal }),
@@ -62,14 +68,14 @@ export async function withScene<T>(setup: Setup, options: RunOptions, use: (scen
   try {
     options.signal.throwIfAborted()
     options.trace(`logs are in ${world.cluster.folder}`)
-    return await Promise.race([start(world, writers, setup, options).then(use), interrupted])
+    return await Promise.race([start(world, setup, options).then(use), interrupted])
   } finally {
     over.abort()
-    await Promise.all([writers.stop(), world.close(options)])
+    await world.close(options)
   }
 }
 
-async function start(world: World, writers: Writers, setup: Setup, { agent, trace }: RunOptions): Promise<Scene> {
+async function start(world: World, setup: Setup, { agent, trace }: RunOptions): Promise<Scene> {
   const { cluster } = world
   const patroni = agent === 'patroni' ? new Patroni(cluster) : null
   if (setup.isRaft) useRaft(cluster.members)
@@ -84,7 +90,7 @@ async function start(world: World, writers: Writers, setup: Setup, { agent, trac
   const primary = await slowly('a primary', () => cluster.writable(0))
   for (const member of cluster.members.slice(first.length)) await member.start()
   await slowly('a healthy cluster', () => cluster.healthy(0))
-  await writers.start(primary, cluster.members)
+  const clients = await startClients(cluster, primary)
   const isSynchronous = setup.quickStart !== undefined || setup.settings?.['synchronous_mode']
   const role = isSynchronous ? /^(sync|quorum)_standby$/ : /^replica$/
   const { name } = await slowly('a standby', async () => (await cluster.rows()).find((row) => role.test(row.role)))
@@ -92,13 +98,13 @@ async function start(world: World, writers: Writers, setup: Setup, { agent, trac
   if (!other) throw new Error('the benchmark needs three members')
   // In this time every member publishes its state once more.
   await sleep(2 * TIMING.loopWait * 1000)
-  await slowly('acknowledged writes', async () => writers.times('new connection').length > 0)
+  await slowly('acknowledged writes', async () => clients.newConnections.commits.length > 0)
   const run = async (...args: string[]): Promise<CtlResult> => {
     const result = await (patroni ? patroni.ctl(args) : ctl(cluster, args))
     trace(`$ ${args.join(' ')} (exit code ${result.code})\n${result.stdout}${result.stderr}`)
     return result
   }
-  return { world, writers, primary, standby: cluster.member(name), other, ctl: run }
+  return { world, clients, primary, standby: cluster.member(name), other, ctl: run }
 }
 
 /** Polls twice a second: each probe opens connections. */
@@ -108,7 +114,7 @@ export function slowly<T>(what: string, probe: () => Promise<T | undefined | fal
 
 function adapt({ dynamicConfig }: QuickStartMember, { settings }: Setup): void {
   const { pg_hba: rules } = dynamicConfig['postgresql'] as { readonly pg_hba: string[] }
-  // The writers have an md5 password.
+  // The clients have an md5 password.
   rules.unshift('hostssl all app samenet md5')
   Object.assign(dynamicConfig, settings)
 }

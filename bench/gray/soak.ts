@@ -3,9 +3,8 @@ import { availableParallelism, loadavg } from 'node:os'
 import { type End, endAll, fillConnections, lockAgentOut, repeat, stutterDisk } from '../../test/chaos/gray-faults.ts'
 import { Session } from '../../test/harness/sql.ts'
 import { sleep } from '../../test/harness/wait.ts'
-import { gapsOf, gapsText } from './gaps.ts'
+import { account, applicationAt, outageOf, outageText, stopClients } from './clients.ts'
 import { type RunOptions, type Scene, slowly, withScene } from './scene.ts'
-import { applicationAt } from './writers.ts'
 
 interface Phase {
   readonly name: string
@@ -40,16 +39,8 @@ const PHASES: readonly Phase[] = [
   { name: 'long checkpoints on a slow disk', minutes: 10, begin: longCheckpoints },
   { name: 'saturated CPU', minutes: 2, begin: (_, forMs) => burnCpu(forMs) },
   { name: 'connection slots full', minutes: 5, begin: ({ primary }) => fillConnections(applicationAt(primary)) },
-  {
-    name: 'idle database',
-    minutes: 10,
-    begin: ({ writers }) => {
-      writers.isIdle = true
-      return () => {
-        writers.isIdle = false
-      }
-    },
-  },
+  // This phase is the last, because the clients do not begin again.
+  { name: 'idle database', minutes: 10, begin: ({ clients }) => stopClients(clients).then(() => () => {}) },
 ]
 
 /** Each checkpoint has hundreds of files to write and sync, on a disk that works for a moment every 3 s. */
@@ -80,7 +71,7 @@ function burnCpu(forMs: number): End {
 /** Prints a table row for each phase. @returns whether the same postmaster was primary throughout, and no row was lost */
 export function soak(minutes: number, options: RunOptions, say: (text: string) => void): Promise<boolean> {
   return withScene({}, options, async (scene) => {
-    const { primary, writers, world } = scene
+    const { primary, clients, world } = scene
     const postmaster = primary.postmasterPid()
     say('| Phase | Minutes | Longest gap of the open session, s | Failover or restart | Load |\n|---|---|---|---|---|')
     for (const phase of PHASES) {
@@ -92,7 +83,7 @@ export function soak(minutes: number, options: RunOptions, say: (text: string) =
       const to = performance.now()
       const leader = await slowly('a primary', () => world.cluster.writable(0))
       const isSame = leader === primary && primary.postmasterPid() === postmaster
-      const gap = gapsText({ ...gapsOf(writers.times('open session'), from, to), totalMs: 0 })
+      const gap = outageText(outageOf(clients.sessions, from, to))
       say(
         `| ${phase.name} | ${((to - from) / 60_000).toFixed(1)} | ${gap} | ${isSame ? 'no' : 'YES'} | ${loadavg()[0]?.toFixed(1)} |`,
       )
@@ -100,9 +91,8 @@ export function soak(minutes: number, options: RunOptions, say: (text: string) =
       if (options.agent === 'matriarch') say((await scene.ctl('why')).stdout)
       return false
     }
-    await writers.stop()
-    const lost = await writers.missingOn(primary)
-    say(`${writers.writes.length} rows acknowledged, ${lost} lost`)
+    const { acknowledged, lost } = await account(clients, primary)
+    say(`${acknowledged} rows acknowledged, ${lost} lost`)
     return lost === 0
   })
 }

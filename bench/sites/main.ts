@@ -3,11 +3,10 @@ import { parseArgs } from 'node:util'
 import { exitAfterOutput } from '../../src/system/exit.ts'
 import type { Cluster } from '../../test/harness/cluster.ts'
 import { CountingClients } from '../../test/harness/counting-clients.ts'
-import { longestGap, reigns } from '../../test/harness/ledger.ts'
+import { DrillClients } from '../../test/harness/drill-clients.ts'
 import { Pooler } from '../../test/harness/pooler.ts'
 import { TwoSites } from '../../test/harness/two-sites.ts'
 import { until } from '../../test/harness/wait.ts'
-import { Writer } from '../../test/harness/writer.ts'
 import { destroyOnInterrupt } from '../interrupt.ts'
 
 const USAGE = `usage: npm run bench -- site-swaps [options]     swaps a primary cluster and its standby cluster while clients write
@@ -25,11 +24,11 @@ function say(text: string): void {
 
 /** @returns whether no row was lost, and only one site was ever writable */
 async function measure(sites: TwoSites, swaps: number): Promise<boolean> {
-  const writer = await Writer.start(sites)
-  const { acknowledged } = writer
+  const clients = await DrillClients.start(sites)
+  const startedAt = performance.now()
   const writeSome = (): Promise<unknown> => {
-    const enough = acknowledged.length + ROWS_BETWEEN
-    return until('rows are acknowledged', HEAL_MS, () => acknowledged.length >= enough)
+    const enough = clients.commits.length + ROWS_BETWEEN
+    return until('rows are acknowledged', HEAL_MS, () => clients.commits.length >= enough)
   }
   const gaps: number[] = []
   await writeSome()
@@ -37,24 +36,18 @@ async function measure(sites: TwoSites, swaps: number): Promise<boolean> {
     const since = performance.now()
     const { to, tookMs } = await swapOnce(sites, swap)
     await writeSome()
-    const { ms } = longestGap(acknowledged, since)
+    const ms = clients.outageMs(since)
     gaps.push(ms)
     say(`swap ${swap} to ${to.scope}: ${seconds(ms)} without writes, the command took ${seconds(tookMs)}`)
   }
-  await writer.stop()
-  const { lost } = await writer.account()
-  // Clients try all members all the time: two writable sites would show as further changes.
-  const changes =
-    reigns(
-      acknowledged.map((row) => ({ ...row, node: row.node.slice(0, -1) })),
-      0,
-    ).length - 1
+  const { acknowledged, lost, primaries, twoWriters } = await clients.findings(startedAt)
+  const changes = primaries.length - 1
   await sayConditions(sites)
   say(
-    `${swaps} swaps, ${changes} changes of the writable site, ${acknowledged.length} rows acknowledged, ${lost.length} lost`,
+    `${swaps} swaps, ${changes} changes of the primary, ${twoWriters.length} split-brains, ${acknowledged} rows acknowledged, ${lost} lost`,
   )
   say(`without writes: ${spread(gaps)}`)
-  return lost.length === 0 && changes === swaps
+  return lost === 0 && twoWriters.length === 0 && changes === swaps
 }
 
 /** @returns whether no client saw an error, and no row was lost */

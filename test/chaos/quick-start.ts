@@ -23,15 +23,18 @@ const REST_LIMIT_MS = 3000
 /** Content by file name. */
 export type HostFiles = ReadonlyMap<string, string>
 
-/** Runs `matriarch init` of this checkout. @returns the files of each host */
-export async function runInit(hosts: ReadonlyMap<string, Host>): Promise<ReadonlyMap<string, HostFiles>> {
+/** Runs `matriarch init` of a checkout. @returns the files of each host */
+export async function runInit(
+  checkout: string,
+  hosts: ReadonlyMap<string, Host>,
+): Promise<ReadonlyMap<string, HostFiles>> {
   const scratch = mkdtempSync(join(tmpdir(), 'matriarch-chaos-init-'))
   const out = join(scratch, 'chaos')
   const filesOf = (name: string): HostFiles =>
     new Map(readdirSync(join(out, name)).map((file) => [file, readFileSync(join(out, name, file), 'utf8')]))
   try {
     await command([
-      join(process.cwd(), 'bin/matriarch'),
+      join(checkout, 'bin/matriarch'),
       ...'init --cluster chaos --replication quorum --fast-failover'.split(' '),
       `--out=${out}`,
       `--bin-dir=${postgresBin()}`,

@@ -43,6 +43,8 @@ const VOLUME = 'volume'
 const LOOK_EVERY_MS = 300
 
 export interface WorldOptions {
+  /** The build whose `init` and agents run. Default: this checkout. */
+  readonly checkout?: string
   readonly mode: Mode
   readonly timing: Timing
   readonly machine: Machine
@@ -52,7 +54,7 @@ export interface WorldOptions {
   readonly lengthMs?: number
   /** The dynamic configuration, in place of the one for `mode`. */
   readonly dcs?: ConfigDocument
-  /** Default: all three. */
+  /** Default: all three, and none for the quick start's cluster, whose files do not name them. */
   readonly stores?: readonly (typeof STORES)[number][]
   /** The quick start's cluster with so many members, in place of three members and etcd. */
   readonly quickStart?: number | null
@@ -74,8 +76,8 @@ export class World {
   }
 
   static async create(options: WorldOptions): Promise<World> {
-    const { mode, timing, machine, dcs, quickStart = null } = options
-    const stores = quickStart === null ? (options.stores ?? STORES) : []
+    const { mode, timing, machine, dcs, quickStart = null, checkout = process.cwd() } = options
+    const stores = options.stores ?? (quickStart === null ? STORES : [])
     const names = Array.from({ length: quickStart ?? 3 }, (_, i) => `n${i + 1}`)
     const network = await Network.open(options.label)
     const hosts = new Map<string, Host>()
@@ -84,10 +86,10 @@ export class World {
       for (const name of [...stores, ...names]) hosts.set(name, await network.addHost(name))
       const host = (name: string): Host => hosts.get(name) as Host
       const cluster = await Cluster.create({
-        checkout: process.cwd(),
+        checkout,
         scope: 'chaos',
         members: names,
-        store: 'etcd3',
+        store: stores.length > 0 ? 'etcd3' : 'raft',
         timing,
         purpose: 'chaos',
         layout: options.layout ?? 'plain',
@@ -99,7 +101,9 @@ export class World {
           dataDir: join(mountPointOf(folder), 'data'),
           ...(machine.faketime === null ? {} : { env: fakeTime(machine.faketime, folder) }),
         }),
-        ...(quickStart === null ? {} : await fromInit(hosts, timing)),
+        ...(quickStart === null
+          ? {}
+          : await fromInit(checkout, new Map(names.map((name) => [name, host(name)])), timing)),
       })
       world = new World(cluster, network)
       mkdirSync(join(cluster.folder, VOLUME))
@@ -214,12 +218,12 @@ export class World {
 }
 
 async function fromInit(
+  checkout: string,
   hosts: ReadonlyMap<string, Host>,
   timing: Timing,
-): Promise<Pick<ClusterOptions, 'store' | 'memberAt'>> {
-  const files = await runInit(hosts)
+): Promise<Pick<ClusterOptions, 'memberAt'>> {
+  const files = await runInit(checkout, hosts)
   return {
-    store: 'raft',
     memberAt: (place) => {
       const dataDir = join(mountPointOf(place.folder), 'data')
       const member = new QuickStartMember({ ...place, dataDir }, files.get(place.name) ?? new Map())

@@ -3,49 +3,66 @@ import { check, commitsOf, type Findings, longestOutage } from '../../src/ctl/dr
 import type { Commit } from '../../src/ctl/drill/record.ts'
 import { DrillTable } from '../../src/ctl/drill/table.ts'
 import { Writers } from '../../src/ctl/drill/writers.ts'
-import type { Keywords } from '../../src/ctl/sql/client.ts'
+import type { Keywords, SqlClient, SqlSession } from '../../src/ctl/sql/client.ts'
 import { pgClient } from '../../src/ctl/sql/pg-client.ts'
 import { systemClock } from '../../src/system/clock.ts'
 import type { Cluster } from './cluster.ts'
 import type { Member } from './member.ts'
+import type { ServerAddress } from './sql.ts'
 import { until } from './wait.ts'
 
-const EVERY_MS = 10
 const LIMIT_MS = 60_000
+
+type Written = Pick<Cluster, 'ended' | 'healthy'> & { readonly members: readonly Member[] }
+
+export interface ClientOptions {
+  /** The time between two commits of a client, and its pause before a new connection. Default: 10. */
+  readonly everyMs?: number
+  /** An existing role that writes in place of the superuser, with the superuser's password. */
+  readonly role?: string
+  /** Each statement gets a connection of its own, which shows a server that only refuses new ones. */
+  readonly connectsEachTime?: boolean
+  /** One more client writes to this address. Its commits have the target `null`. */
+  readonly application?: ServerAddress
+}
 
 /**
  * The clients and the checker of `matriarchctl drill`, for the demo and the benchmarks. Times are those of `performance.now()`.
  * Tests use `Writer`, which shares no code with the product.
  */
 export class DrillClients {
-  readonly #cluster: Cluster
+  readonly #cluster: Written
   readonly #table: DrillTable
   readonly #writers: Writers
   #stopped: Promise<number> | null = null
 
-  private constructor(cluster: Cluster) {
+  private constructor(cluster: Written, { everyMs = 10, connectsEachTime }: ClientOptions) {
     const link = { sql: pgClient({}, systemClock), clock: systemClock }
     this.#cluster = cluster
     this.#table = new DrillTable(link, randomBytes(6).toString('hex'))
     this.#writers = new Writers({
-      ...link,
+      clock: link.clock,
+      sql: connectsEachTime ? connectingEachTime(link.sql) : link.sql,
       table: this.#table,
       now: () => performance.now(),
-      everyMs: EVERY_MS,
-      retryMs: EVERY_MS,
+      everyMs,
+      retryMs: everyMs,
     })
     cluster.ended.addEventListener('abort', this.#end)
   }
 
   /** Returns when every running member has the table. */
-  static async start(cluster: Cluster): Promise<DrillClients> {
-    const clients = new DrillClients(cluster)
-    const created = await clients.#table.create(loginAt(await cluster.healthy(LIMIT_MS)), null)
+  static async start(cluster: Written, options: ClientOptions = {}): Promise<DrillClients> {
+    const { role, application } = options
+    const clients = new DrillClients(cluster, options)
+    const created = await clients.#table.create(loginAt((await cluster.healthy(LIMIT_MS)).server), role ?? null)
     if ('kind' in created) throw new Error(created.message)
     const running = cluster.members.filter(({ isRunning }) => isRunning)
     for (const member of running)
       await until(`${member.name} has the table`, LIMIT_MS, () => member.sql(`SELECT FROM ${clients.#table.name}`))
-    for (const member of cluster.members) clients.#writers.writeTo(member.name, [loginAt(member)])
+    for (const { name, server } of cluster.members)
+      clients.#writers.writeTo(name, [loginAt({ ...server, user: role ?? server.user })])
+    if (application) clients.#writers.writeTo(null, [loginAt(application)])
     return clients
   }
 
@@ -66,11 +83,11 @@ export class DrillClients {
     return this.#stopped
   }
 
-  /** Stops the clients, and checks their attempts against the rows of the primary. */
-  async findings(since: number): Promise<Findings & { readonly lost: number }> {
+  /** Stops the clients, and checks their attempts against the rows of the primary. @param leader the primary, if the cluster need not be healthy */
+  async findings(since: number, leader?: Member): Promise<Findings & { readonly lost: number }> {
     const endedAt = await this.stop()
-    const primary = await this.#cluster.healthy(LIMIT_MS)
-    const rows = await this.#table.rows(loginAt(primary))
+    const primary = leader ?? (await this.#cluster.healthy(LIMIT_MS))
+    const rows = await this.#table.rows(loginAt(primary.server))
     if ('kind' in rows) throw new Error(`${primary.name}: ${rows.message}`)
     const expected = this.#cluster.members.map(({ name }) => name)
     const final = { kind: 'read', member: primary.name, rows } as const
@@ -90,7 +107,23 @@ export class DrillClients {
 }
 
 /** The default `sslmode` would connect twice to a server without TLS, which would add to an outage. */
-function loginAt({ server: { host = '127.0.0.1', port, user, password, ca, requiresTls } }: Member): Keywords {
+function loginAt({ host = '127.0.0.1', port, user, password, ca, requiresTls }: ServerAddress): Keywords {
   const sslmode = ca === undefined && !requiresTls ? 'disable' : 'require'
   return { host, port: String(port), user, password, dbname: 'postgres', sslmode }
+}
+
+function connectingEachTime(sql: SqlClient): SqlClient {
+  const sessionAt = (server: Keywords): SqlSession => {
+    let open: SqlSession | null = null
+    return {
+      run: async (text) => {
+        const connected = await sql.connect(server)
+        if (connected.kind === 'failed') return connected
+        open = connected.session
+        return connected.session.run(text).finally(() => connected.session.close())
+      },
+      close: () => open?.close(),
+    }
+  }
+  return { connect: async (server) => ({ kind: 'connected', session: sessionAt(server) }) }
 }

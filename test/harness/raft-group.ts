@@ -45,6 +45,9 @@ interface Seat {
   readonly bindPort: number
 }
 
+/** The `raft` section of a member that did not get it from `sectionFor`. */
+type ForeignSection = TlsPaths & { readonly partner_addrs: readonly string[]; readonly password: string }
+
 const MEMORY = '/dev/shm'
 const PASSWORD = randomBytes(12).toString('hex')
 const CALL_MS = 5000
@@ -66,6 +69,7 @@ export class RaftGroup implements Store {
   #taken: number
   #client: Promise<RaftClient> | null = null
   #isRunning = false
+  #foreign: ForeignSection | null = null
 
   private constructor(options: RaftGroupOptions) {
     this.#options = options
@@ -135,6 +139,11 @@ export class RaftGroup implements Store {
     this.#taken += 1
     this.#sections.set(folder, section)
     return { raft: section }
+  }
+
+  /** Points the client at the group of a member that brings its own configuration, as those of `matriarch init` do. */
+  connectTo(config: ConfigDocument): void {
+    this.#foreign = config['raft'] as ForeignSection
   }
 
   forget(config: ConfigDocument): Promise<void> {
@@ -215,12 +224,12 @@ export class RaftGroup implements Store {
   }
 
   #open(): Promise<RaftClient> {
-    const addresses = this.#seats.map((seat) => `${this.#hostOf(seat)}:${seat.port}`)
+    const addresses = this.#foreign?.partner_addrs ?? this.#seats.map((seat) => `${this.#hostOf(seat)}:${seat.port}`)
     const deps = { clock: systemClock, random: systemRandom, log: QUIET }
-    const { tls: paths } = this.#options
+    const paths = this.#foreign ?? this.#options.tls
     const tls = paths && TlsFiles.open(paths, () => {})
     if (typeof tls === 'string') throw new Error(tls)
-    this.#client ??= RaftClient.create({ addresses, password: PASSWORD, tls }, deps)
+    this.#client ??= RaftClient.create({ addresses, password: this.#foreign?.password ?? PASSWORD, tls }, deps)
     return this.#client
   }
 

@@ -31,11 +31,11 @@ test('`npm run lab` with the name of a program builds and then starts it, and `n
     launch('lab', 'chaos', '--seed', 'a b').stdout,
     'scripts/build.mjs|\n.build/tools/chaos.cjs|--seed|a b|\n',
   )
-  assert.equal(launch('bench', '--loopback').stdout, 'scripts/build.mjs|\n.build/tools/bench.cjs|--loopback|\n')
+  assert.equal(launch('bench', '--logs').stdout, 'scripts/build.mjs|\n.build/tools/bench.cjs|--logs|\n')
 })
 
 test('`npm run bench` refuses an unknown program with a list of the valid names, and builds nothing', () => {
   const { status, stdout, stderr } = launch('bench', 'chaos')
   assert.deepEqual([status, stdout], [2, ''])
-  assert.match(stderr, /^bench: the name is "chaos", expected one of those below\n[^]*host-losses/)
+  assert.match(stderr, /^bench: the name is "chaos", expected one of those below\n[^]*gray-failures/)
 })

@@ -164,14 +164,14 @@ export const ROOMS: Readonly<Record<string, RoomRule>> = {
   'test/nodes': { rooms: ['test/harness', 'scripts/provision', 'system', 'fence'], packages: ['node:', 'yaml'] },
   'bench/nodes': { rooms: ['bench', 'test/harness', 'test/nodes', 'test/simulation', 'system'], packages: ['node:'] },
   packaging: { rooms: ['cluster', 'ctl', 'agent'], packages: ['node:'] },
-  'bench/gray': { rooms: ['test/harness', 'test/chaos', 'system'], packages: ['node:'] },
-  'bench/losses': {
-    rooms: ['bench', 'bench/gray', 'test/harness', 'test/chaos', 'test/simulation', 'system', 'ports'],
+  'bench/gray': {
+    rooms: ['test/harness', 'test/chaos', 'system'],
+    files: ['ctl/drill/checker.ts'],
     packages: ['node:'],
   },
   bench: {
-    rooms: ['test/harness', ...BORDER, 'system', 'api', 'ha'],
-    files: ['ctl/drill/checker.ts'],
+    rooms: ['test/harness', 'test/chaos', 'test/simulation', ...BORDER, 'system', 'api', 'ha'],
+    files: ['ctl/drill/checker.ts', 'ctl/drill/record.ts'],
     packages: ['node:'],
   },
 }

@@ -15,7 +15,7 @@ import { type Found, way } from './ways.ts'
  * checkpoint.
  */
 const JUDGED_AFTER_SECONDS = 600
-/** The time from the end of the timeout to the first commit. It is the median without load in bench/results/host-losses.md. */
+/** The time from the end of the timeout to the first commit. It is typical of a silent host without load; see bench/results/failover.md. */
 const TAKEOVER_MS = 500
 
 /**

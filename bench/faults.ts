@@ -1,0 +1,232 @@
+// The faults of the table in results/failover.md, and the events after a failover.
+import { rmSync } from 'node:fs'
+import { join } from 'node:path'
+import { PORTS } from '../test/chaos/quick-start.ts'
+import { replaceAgent } from '../test/harness/fast-failover.ts'
+import type { Member } from '../test/harness/member.ts'
+import { startProgram } from '../test/harness/processes.ts'
+import { serverUser } from '../test/harness/server-user.ts'
+import { sleep, until } from '../test/harness/wait.ts'
+import { type Bench, dynamicConfigOf, HEAL_MS, slowly } from './bench.ts'
+import { probe, rejoinMs } from './probe.ts'
+import { DCS_OUTAGE_MS, HANG_MS, SECOND_LOSS_MS } from './rows.ts'
+import type { Figures } from './run.ts'
+import type { Scenario } from './scenarios.ts'
+
+const SITES = ['east', 'east', 'west', 'west', 'north']
+/** After a fault that may cause no outage at once, the clients write for this long. */
+const DELAYED_MS = 5000
+
+export const FAULTS: readonly Scenario[] = [
+  { name: 'switchover', runs: 8, isLossless: true, run: switchover },
+  { name: 'crash', run: crash },
+  { name: 'host-silent', run: (bench) => loseHosts(bench, (old) => [old], { timesArming: true }) },
+  { name: 'agent-killed', run: killAgent },
+  { name: 'partition', run: isolatePrimary },
+  { name: 'disk-hung', run: hangDisk },
+  { name: 'standby-silent', run: loseStandby },
+  { name: 'dcs-outage', run: cutDcs },
+  { name: 'site-lost', members: SITES.length, prepare: placeInSites, run: loseSite },
+]
+
+export const FURTHER_EVENTS: readonly Scenario[] = [
+  { name: 'second-loss', members: 5, run: loseSuccessor },
+  { name: 'deposed-primary', run: rejoinDeposed },
+  { name: 'replicas-upgraded', run: upgradeReplicas },
+]
+
+function switchover(bench: Bench): Promise<Figures> {
+  return probe(bench, {
+    act: async (old) => {
+      const to = bench.cluster.members.find((member) => member !== old)
+      const answer = await old.rest('POST', '/switchover', { leader: old.name, candidate: to?.name }, 120_000)
+      // This 503 means that the switchover outlasted the answer and is still going on.
+      if (answer?.status !== 200 && !answer?.text.includes('status unknown'))
+        throw new Error(`switchover: ${answer?.status} ${answer?.text}`)
+    },
+  })
+}
+
+function crash(bench: Bench): Promise<Figures> {
+  return probe(bench, {
+    before: () => forgetFailover(bench, 'crash_failover_at'),
+    waitsForLease: true,
+    act: async (old) => old.killPostmaster(),
+    inPlace: true,
+  })
+}
+
+/** Each run measures a first fault: a second one within 10 minutes does not fail over. The leader writes the key again. */
+async function forgetFailover({ cluster }: Bench, record: 'crash_failover_at' | 'stall_failover_at'): Promise<void> {
+  const key = cluster.key('status')
+  await slowly('the last failover is forgotten', async () => {
+    const status = await cluster.store.get(key)
+    if (status?.includes(record)) await cluster.store.delete(key)
+    return status !== null && !status.includes(record)
+  })
+}
+
+function loseHosts(
+  bench: Bench,
+  victims: (primary: Member) => readonly Member[],
+  more: { readonly timesArming?: boolean; readonly inPlace?: boolean; readonly watchMs?: number } = {},
+): Promise<Figures> {
+  return probe(bench, {
+    waitsForLease: !more.inPlace,
+    ...more,
+    act: async (old, { repair }) => {
+      await Promise.all(victims(old).map(async (member) => repair(await bench.silence(member))))
+    },
+  })
+}
+
+/** The lost standby is the synchronous one, or the first of the quorum. */
+async function loseStandby(bench: Bench): Promise<Figures> {
+  const rows = await bench.cluster.rows()
+  const row = rows.find(({ role }) => role === 'sync_standby') ?? rows.find(({ role }) => role !== 'leader')
+  return loseHosts(bench, () => [bench.cluster.member(row?.name ?? '')], { inPlace: true, watchMs: DELAYED_MS })
+}
+
+/** Nothing starts the agent again. A plain cluster is asynchronous, so an old primary that runs on could commit for as long as it is watched. */
+function killAgent(bench: Bench): Promise<Figures> {
+  return probe(bench, {
+    waitsForLease: true,
+    act: async (old) => {
+      old.signalAgent('SIGKILL')
+      await old.agentEnd()
+    },
+    watchMs: bench.options.conditions.dcs === null ? 3000 : (bench.timing.ttl + 5) * 1000,
+  })
+}
+
+/** The primary reaches neither its standbys nor the DCS, but its clients reach it. */
+function isolatePrimary(bench: Bench): Promise<Figures> {
+  const { network, names, stores } = bench.world
+  return probe(bench, {
+    waitsForLease: true,
+    act: async (old, { repair }) => {
+      const others = [...names, ...stores.map(({ name }) => name)].filter((name) => name !== old.name)
+      const drops = others.flatMap((name) => [
+        { from: name, to: old.name, share: 1 },
+        { from: old.name, to: name, share: 1 },
+      ])
+      repair(await network.drop(drops))
+    },
+  })
+}
+
+async function hangDisk(bench: Bench): Promise<Figures> {
+  let untilRepair = 0
+  const figures = await probe(bench, {
+    before: () => forgetFailover(bench, 'stall_failover_at'),
+    waitsForLease: true,
+    act: async (old, { repair }) => {
+      const thaw = await bench.world.diskOf(old).freeze()
+      const over = new AbortController()
+      const thawed = sleep(HANG_MS, null, { signal: over.signal }).then(() => {
+        untilRepair = 1
+        return thaw()
+      }, thaw)
+      repair(() => {
+        over.abort()
+        return thawed
+      })
+    },
+    inPlace: true,
+  })
+  return { ...figures, untilRepair }
+}
+
+/** No packet reaches etcd, or the Raft port of any member. The members still reach each other on their other ports. */
+function cutDcs(bench: Bench): Promise<Figures> {
+  const { network, names, stores } = bench.world
+  const drops =
+    stores.length > 0
+      ? stores.map(({ name }) => ({ from: null, to: name, share: 1 }))
+      : names.map((to) => ({ from: null, to, share: 1, port: PORTS.raft }))
+  return probe(bench, {
+    waitsForLease: true,
+    act: async () => {
+      const reconnect = await network.drop(drops)
+      await sleep(DCS_OUTAGE_MS)
+      await reconnect()
+    },
+    inPlace: true,
+    watchMs: DELAYED_MS,
+  })
+}
+
+async function placeInSites({ cluster: { members } }: Bench): Promise<void> {
+  for (const [i, member] of members.entries()) {
+    member.config['site'] = SITES[i] ?? null
+    dynamicConfigOf(member)['synchronous_cross_site'] = 'remote_only'
+  }
+}
+
+/** The primary and the other member of its site fall silent at once. */
+async function loseSite(bench: Bench): Promise<Figures> {
+  const { members } = bench.cluster
+  const siteOf = ({ config }: Member): readonly Member[] =>
+    members.filter((one) => one.config['site'] === config['site'])
+  const leader = await bench.healthy()
+  if (siteOf(leader).length === 1) {
+    await leader.rest('POST', '/switchover', { leader: leader.name, candidate: members[0]?.name }, HEAL_MS)
+    await slowly('another primary', () => bench.cluster.writable(0, { otherThan: leader }))
+    await bench.ready()
+  }
+  return loseHosts(bench, siteOf)
+}
+
+/** The primary's host goes silent, and so does its successor's just after its first commit. The outage is that of the second loss. */
+function loseSuccessor(bench: Bench): Promise<Figures> {
+  let successor = ''
+  return probe(bench, {
+    load: async (old, { clients, repair }) => {
+      repair(await bench.silence(old))
+      const { target, at } = await until('the successor commits', HEAL_MS, () =>
+        clients.commits.find((commit) => commit.target !== null && commit.target !== old.name),
+      )
+      successor = target ?? ''
+      await sleep(Math.max(0, at + SECOND_LOSS_MS - performance.now()))
+    },
+    act: async (_, { repair }) => repair(await bench.silence(bench.cluster.member(successor))),
+    inPlace: true,
+  })
+}
+
+/** After a handover, the former primary's server is started by hand and commits. Its agent then has to stop it and rewind it. */
+async function rejoinDeposed(bench: Bench): Promise<Figures> {
+  const { cluster, world } = bench
+  const old = await bench.healthy()
+  await old.stop(HEAL_MS)
+  const primary = await slowly('a successor', () => cluster.writable(0, { otherThan: old }))
+  await primary.sql('CHECKPOINT')
+  rmSync(join(old.dataDir, 'standby.signal'), { force: true })
+  const pgCtl = await startProgram([join(cluster.programs.postgresBin, 'pg_ctl'), 'start', '-D', old.dataDir], {
+    cwd: old.folder,
+    user: serverUser(),
+    namespace: world.namespaceOf(old.name),
+    logFile: old.logFile,
+  })
+  if ((await pgCtl.ended).code !== 0) throw new Error(`pg_ctl did not start the server of ${old.name}`)
+  await old.sql('SET synchronous_commit = local; CREATE TABLE diverged AS SELECT 1')
+  const figures = { rejoinMs: await rejoinMs(old, primary) }
+  await bench.healthy()
+  if ((await old.sql("SELECT FROM pg_tables WHERE tablename = 'diverged'")).length > 0)
+    throw new Error(`${old.name} streams, but still has its diverged commit`)
+  return figures
+}
+
+/** The steps of a package upgrade, on both at once. The built-in Raft then loses its majority too. */
+function upgradeReplicas(bench: Bench): Promise<Figures> {
+  const restartSecMs = 2000
+  return probe(bench, {
+    act: async (primary) => {
+      const replicas = bench.cluster.members.filter((member) => member !== primary)
+      await Promise.all(replicas.map((replica) => replaceAgent(replica, restartSecMs)))
+      await bench.healthy()
+    },
+    inPlace: true,
+    watchMs: 3000,
+  })
+}
