@@ -6,9 +6,11 @@ import { printStatus } from '../../../src/cluster/keys/status.ts'
 import { KEYS, viewFromKeys } from '../../../src/cluster/keys/view.ts'
 import type { Action } from '../../../src/cluster/reports/advice-codes.ts'
 import type { Problem, Way } from '../../../src/cluster/reports/problem.ts'
+import { clusterSettings, DEFAULT_TIMING } from '../../../src/cluster/settings/settings.ts'
 import { printJson } from '../../../src/cluster/text/json.ts'
 import { lsn } from '../../../src/cluster/wal/lsn.ts'
 import { leadingKeys } from '../../../src/ctl/recovery/new-group.ts'
+import { returnWaitMs } from '../../../src/ha/leadership/returning-members.ts'
 import { reinitialize } from '../../../src/ha/requests/reinitialize.ts'
 import type { Rng } from '../engine/random.ts'
 import { holderOf } from '../faults/fault.ts'
@@ -199,6 +201,7 @@ export async function followAdvice({
   const [spared] = inquiry.agents.length === 0 ? rng.shuffle([...world.hosts.keys()]) : []
   if (spared !== undefined) night.gone.delete(spared)
   if (spared !== undefined) start(night, spared)
+  await world.run(automaticTakeoverMs(world))
   const losses = new Losses(world, night.gone)
   const forgotten = new Set<string>()
   const taken: Way[] = []
@@ -233,6 +236,16 @@ export async function followAdvice({
       ...[...forgotten].map(() => 'dba never told of a host'),
     ],
   }
+}
+
+/**
+ * For how long a running member may still wait for returning members before it takes over by itself. The DBA comes after that time, because no advice
+ * can prevent what such a takeover gives up.
+ */
+function automaticTakeoverMs(world: World): number {
+  const view = viewFromKeys(world.store.tree.keys)
+  const settings = clusterSettings(view.config?.document ?? {}, DEFAULT_TIMING)
+  return holderOf(world) ? 0 : returnWaitMs({ view, settings, isFirstVacancy: true })
 }
 
 /** @returns `null` if commits succeed, and every server that is left streams and can be asked */
