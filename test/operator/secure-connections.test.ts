@@ -29,7 +29,7 @@ before(async () => {
 })
 after(() => place?.close())
 
-/** Declares a test that has a new cluster `bank` with a pooler. */
+/** Declares a test that runs on a new cluster `bank` with a pooler. @param more further fields of the cluster's spec */
 function scenario(title: string, more: object, work: () => Promise<void>): void {
   test(title, { skip, timeout: 4 * SETTLE_MS }, async () => {
     const spec = {
@@ -65,7 +65,7 @@ const uids = async (): Promise<readonly string[]> => (await bank.pods()).map(({ 
 const poolers = (): Promise<string> =>
   kubectl(place.lab.api, ['get', 'pods', '-l=connection-pooler', '-o=jsonpath={.items[*].metadata.name}'])
 
-/** Applies a change while clients write through the pooler. Asserts that none sees an error and no transaction is lost. */
+/** Changes the spec while clients write through the pooler. Asserts that no client sees an error and no transaction is lost. */
 async function unnoticed(change: object): Promise<void> {
   await clients.ask('TRUNCATE pgbench_history')
   const old = await poolers()
@@ -79,7 +79,7 @@ async function unnoticed(change: object): Promise<void> {
   assert.equal(await clients.ask('SELECT count(*) FROM pgbench_history'), String(transactions))
 }
 
-/** The schemes on which the leader's agent answers, and the `sslmode` of the replica and of the pooler. */
+/** Returns the URL schemes (http, https) on which the leader's REST API answers, and the `sslmode` with which the replica and the pooler connect. */
 async function protocols(): Promise<string> {
   const replica = (await bank.settled()) === 'bank-0' ? 'bank-1' : 'bank-0'
   const [address = ''] = await bank.addresses('bank')
@@ -107,7 +107,7 @@ const PLAIN = 'http prefer require'
 const SECURE = 'https verify-ca verify-ca'
 
 scenario(
-  'a cluster without TLS keeps that until secureConnections is set, and moves to TLS and back without a client error',
+  'a cluster without TLS is unchanged while secureConnections is unset, and setting it to true and back to false turns TLS on and off without a client error',
   { secureConnections: false },
   async () => {
     const pods = await uids()
@@ -122,7 +122,7 @@ scenario(
 )
 
 scenario(
-  'an idle client of the old pooler goes on after a single member has moved to TLS',
+  'an idle client of the old pooler pod can still query after a cluster of one member has restarted to turn TLS on',
   { secureConnections: false, numberOfInstances: 1 },
   async () => {
     const [host] = await bank.addresses('bank-pooler')
@@ -153,7 +153,7 @@ scenario(
     const { certificate, key } = newServerCertificate(authority, ['bank-pooler.default.svc'], lasting(30))
     const stringData = { 'tls.crt': certificate, 'tls.key': key, 'ca.crt': authority.certificate }
     await place.lab.apply(JSON.stringify({ apiVersion: 'v1', kind: 'Secret', metadata: { name: 'own' }, stringData }))
-    // The clients of the test trust this file.
+    // The test's clients verify the server with `ca.crt` of the Secret bank.tls, so that entry must contain the old and the new CA.
     const both = (await bank.secret('bank.ca', 'tls.crt')) + authority.certificate
     await place.lab.api.call('PATCH', `${NAMESPACE}/secrets/bank.tls`, { stringData: { 'ca.crt': both } })
     await unnoticed({ tls: { secretName: 'own', caFile: 'ca.crt' }, verifyServerCertificates: true })
@@ -161,38 +161,45 @@ scenario(
   },
 )
 
-scenario('a renewed REST certificate is served without a restart, and a deleted CA stops no client', {}, async () => {
-  const [pods, [host]] = [await uids(), await bank.addresses('bank')]
-  const served = async (): Promise<string | undefined> => {
-    const socket = connect({ host, port: 8008, rejectUnauthorized: false })
-    await once(socket, 'secureConnect')
-    const serial = socket.getPeerX509Certificate()?.serialNumber
-    socket.destroy()
-    return serial
-  }
-  const first = await served()
-  const authority = {
-    certificate: await bank.secret('bank.ca', 'tls.crt'),
-    key: await bank.secret('bank.ca', 'tls.key'),
-  }
-  const { certificate, key } = newServerCertificate(authority, ['bank-pods'], lasting(30))
-  const { errors } = await clients.during(async () => {
-    await place.lab.api.call('PATCH', `${NAMESPACE}/secrets/bank.rest`, {
-      stringData: { 'tls.crt': certificate, 'tls.key': key },
-    })
-    await eventually('the operator renews it', async () => (await bank.secret('bank.rest', 'tls.crt')) !== certificate)
-    const { serialNumber } = new X509Certificate(await bank.secret('bank.rest', 'tls.crt'))
-    assert.notEqual(serialNumber, first)
-    await eventually('the agent serves it', async () => (await served()) === serialNumber)
-    await kubectl(place.lab.api, ['delete', 'secret', 'bank.ca'])
-    for (const name of ['bank.tls', 'bank.rest'])
+scenario(
+  'a REST certificate that the operator has renewed is served without replacing a pod, and deleting the Secret of the CA causes no client error',
+  {},
+  async () => {
+    const [pods, [host]] = [await uids(), await bank.addresses('bank')]
+    const served = async (): Promise<string | undefined> => {
+      const socket = connect({ host, port: 8008, rejectUnauthorized: false })
+      await once(socket, 'secureConnect')
+      const serial = socket.getPeerX509Certificate()?.serialNumber
+      socket.destroy()
+      return serial
+    }
+    const first = await served()
+    const authority = {
+      certificate: await bank.secret('bank.ca', 'tls.crt'),
+      key: await bank.secret('bank.ca', 'tls.key'),
+    }
+    const { certificate, key } = newServerCertificate(authority, ['bank-pods'], lasting(30))
+    const { errors } = await clients.during(async () => {
+      await place.lab.api.call('PATCH', `${NAMESPACE}/secrets/bank.rest`, {
+        stringData: { 'tls.crt': certificate, 'tls.key': key },
+      })
       await eventually(
-        `${name} trusts both CAs`,
-        async () => (await bank.secret(name, 'ca.crt')).match(/BEGIN/g)?.length === 2,
+        'the operator renews it',
+        async () => (await bank.secret('bank.rest', 'tls.crt')) !== certificate,
       )
-    await bank.change({ postgresql: { parameters: { max_connections: '150' } } })
-    await bank.settled()
-  })
-  assert.deepEqual(errors, [])
-  assert.deepEqual(await uids(), pods)
-})
+      const { serialNumber } = new X509Certificate(await bank.secret('bank.rest', 'tls.crt'))
+      assert.notEqual(serialNumber, first)
+      await eventually('the agent serves it', async () => (await served()) === serialNumber)
+      await kubectl(place.lab.api, ['delete', 'secret', 'bank.ca'])
+      for (const name of ['bank.tls', 'bank.rest'])
+        await eventually(
+          `${name} trusts both CAs`,
+          async () => (await bank.secret(name, 'ca.crt')).match(/BEGIN/g)?.length === 2,
+        )
+      await bank.change({ postgresql: { parameters: { max_connections: '150' } } })
+      await bank.settled()
+    })
+    assert.deepEqual(errors, [])
+    assert.deepEqual(await uids(), pods)
+  },
+)

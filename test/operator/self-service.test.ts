@@ -1,4 +1,5 @@
-// What an application team does without the platform team. All pods run as OpenShift runs them: under a user ID that no image knows.
+// Tests the features that an application team uses without help from the platform team. All pods run as on OpenShift: under a user ID that is not in
+// the image's /etc/passwd.
 import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -47,7 +48,7 @@ useOperator({
 })
 
 behaviour(
-  'a failing bootstrap script is named and rolled back, and neither status nor logs quote a Secret',
+  'a failing bootstrap script is named in the status and rolled back, and SQL that comes from a Secret appears in no status, event or log',
   async () => {
     await put('ConfigMap', 'schema', { data: { sql: `${SCHEMA}SELEC 1` } })
     shop = await create('shop', {
@@ -75,17 +76,20 @@ behaviour(
   },
 )
 
-behaviour('a corrected bootstrap script runs once, and no container has been restarted', async () => {
-  await seed(SEED)
-  const leader = await shop.settled()
-  assert.equal(await field('pg/shop', '.status.bootstrapSQL.phase'), 'Completed')
-  // This resets the status, as if the operator had been killed after the script and before it wrote the status.
-  await run('patch pg/shop --subresource=status --type=merge -p {"status":{"bootstrapSQL":{"phase":"Pending"}}}')
-  await shop.change({ postgresql: { parameters: { work_mem: '5MB' } } })
-  await shows('pg/shop', '.status.bootstrapSQL.phase', 'Completed')
-  assert.equal(await shop.ask(leader, NOTES, 'shop'), 'schema,seed')
-  assert.equal(await field('pods', '.items[*].status.containerStatuses[*].restartCount'), '0 0 0')
-})
+behaviour(
+  'after a failing bootstrap script is corrected, it runs exactly once, and no container has been restarted',
+  async () => {
+    await seed(SEED)
+    const leader = await shop.settled()
+    assert.equal(await field('pg/shop', '.status.bootstrapSQL.phase'), 'Completed')
+    // This resets the status, as if the operator had been killed after the script and before it wrote the status.
+    await run('patch pg/shop --subresource=status --type=merge -p {"status":{"bootstrapSQL":{"phase":"Pending"}}}')
+    await shop.change({ postgresql: { parameters: { work_mem: '5MB' } } })
+    await shows('pg/shop', '.status.bootstrapSQL.phase', 'Completed')
+    assert.equal(await shop.ask(leader, NOTES, 'shop'), 'schema,seed')
+    assert.equal(await field('pods', '.items[*].status.containerStatuses[*].restartCount'), '0 0 0')
+  },
+)
 
 /** Runs a pod that knows only the entry `uri` of this Secret. @returns the user name with which it logged in */
 async function application(name: string, secret: string): Promise<string> {
@@ -100,14 +104,14 @@ async function application(name: string, secret: string): Promise<string> {
   return readFileSync(join(place.lab.folder, 'logs', `default.${name}.app.log`), 'utf8').trim()
 }
 
-/** Waits until the operator has reconciled whatever was changed before. */
+/** Waits until the operator has reconciled all earlier changes, by making a harmless change of the spec and waiting for that one. */
 async function reconciled(): Promise<void> {
   await shop.change({ logicalBackupRetention: `${(await shop.read()).metadata.generation} days` })
   await shop.settled()
 }
 
 behaviour(
-  'an application connects with nothing but the entry uri of its Secret, also with a password full of punctuation',
+  'an application can connect with only the "uri" entry of its Secret, even if the password is full of punctuation',
   async () => {
     assert.equal(await application('first', USUAL), 'app')
     await shop.editSecret(USUAL, { password: `a:b@c/d?e#f%g&h=i+j k'l"` })
@@ -117,7 +121,7 @@ behaviour(
 )
 
 behaviour(
-  'a userSecrets name that is in use is reported, and that Secret left alone; under a free name the Secret keeps its password and follows a rotation',
+  'if userSecrets names a Secret that is in use, the status says so and that Secret is unchanged; under an unused name, the credentials keep their password and can still be rotated',
   async () => {
     const password = await shop.secret(USUAL, 'password')
     await put('Secret', 'taken', { stringData: { username: 'app', password: 'theirs' } })
@@ -144,7 +148,7 @@ behaviour(
 )
 
 behaviour(
-  'PgBouncer gets a parameter from the manifest; a wrong one is named in the status, and the pooler pod stays, also through a switchover',
+  'PgBouncer gets its parameters from the manifest; invalid ones are named in the status, and the pooler pod keeps serving clients, even through a switchover',
   async () => {
     const [leader, pooler] = [await shop.settled(), await poolers()]
     const admin = new Clients(place, shop, { service: 'shop-pooler', user: 'pooler', database: 'pgbouncer' })
@@ -167,7 +171,7 @@ behaviour(
 )
 
 behaviour(
-  'no pod names a user or a group, and members and pooler run under the user ID that the platform assigns',
+  'with platform_assigns_user, no pod spec sets a user or group ID, and members and pooler run under the user ID that the platform assigns',
   async () => {
     assert.doesNotMatch(await field('pods', '.items[*].spec'), /runAsUser|runAsGroup|"fsGroup"/)
     for (const pod of ['shop-0', 'shop-1', await poolers()]) {

@@ -79,35 +79,41 @@ function scenario(title: string, work: () => Promise<void>): void {
   })
 }
 
-scenario('infrastructure roles, owner roles and a Secret in another namespace are there', async () => {
-  const robot = new Clients(place, shop, { service: 'shop', user: 'robot', database: 'shop' })
-  assert.equal(await shop.credential('robot', 'password'), 'shared')
-  assert.equal(
-    await robot.ask("SELECT pg_has_role('watchers', 'member'), pg_has_role('app', 'cron_admin', 'member')"),
-    't|t',
-  )
-  assert.match(await run('get secrets -n billing -o=name'), /billing.app.shop.credentials/)
-})
+scenario(
+  "the operator creates the configured infrastructure role, the membership in additional_owner_roles, and a user's Secret in another namespace",
+  async () => {
+    const robot = new Clients(place, shop, { service: 'shop', user: 'robot', database: 'shop' })
+    assert.equal(await shop.credential('robot', 'password'), 'shared')
+    assert.equal(
+      await robot.ask("SELECT pg_has_role('watchers', 'member'), pg_has_role('app', 'cron_admin', 'member')"),
+      't|t',
+    )
+    assert.match(await run('get secrets -n billing -o=name'), /billing.app.shop.credentials/)
+  },
+)
 
-scenario('objects have their owner and annotations, and pods require ready nodes', async () => {
-  const kinds = [
-    'sts/shop',
-    'svc/shop',
-    'pdb/postgres-shop-pdb',
-    'secret/shop.agents',
-    'cronjob/logical-backup-shop',
-    'netpol/shop',
-  ]
-  for (const object of kinds) {
-    assert.equal(await field(object, '.metadata.ownerReferences[0].name'), 'shop', object)
-    assert.equal(await field(object, '.metadata.annotations.owner'), 'x', object)
-  }
-  assert.equal(await field('sts/shop', '.metadata.annotations.downscaler/uptime'), 'y')
-  assert.match(await field('sa/shop-postgres-pod', '.metadata.annotations'), /role\/backups/)
-  assert.match(await field('pod/shop-0', '.spec.affinity.nodeAffinity'), /required.*"status".*"ready"/)
-})
+scenario(
+  "the cluster's objects get owner references and the inherited annotations, and its pods require nodes with node_readiness_label",
+  async () => {
+    const kinds = [
+      'sts/shop',
+      'svc/shop',
+      'pdb/postgres-shop-pdb',
+      'secret/shop.agents',
+      'cronjob/logical-backup-shop',
+      'netpol/shop',
+    ]
+    for (const object of kinds) {
+      assert.equal(await field(object, '.metadata.ownerReferences[0].name'), 'shop', object)
+      assert.equal(await field(object, '.metadata.annotations.owner'), 'x', object)
+    }
+    assert.equal(await field('sts/shop', '.metadata.annotations.downscaler/uptime'), 'y')
+    assert.match(await field('sa/shop-postgres-pod', '.metadata.annotations'), /role\/backups/)
+    assert.match(await field('pod/shop-0', '.spec.affinity.nodeAffinity'), /required.*"status".*"ready"/)
+  },
+)
 
-scenario("PostgreSQL's log is that of the container", async () => {
+scenario("with logToStdout, PostgreSQL's errors appear in the container's log", async () => {
   await shop.ask('shop-0', 'SELECT nothing_of_this_name')
   await eventually('the error is logged', async () =>
     place.lab.logTails(500).includes('"nothing_of_this_name" does not exist'),
@@ -121,40 +127,55 @@ scenario('postgres_exporter serves the metrics of the databases', async () => {
   )
 })
 
-scenario('the adoption check reads what kubectl prints', async () => {
-  const file = join(place.lab.folder, 'settings.json')
-  writeFileSync(file, await run('get configmap/postgres-operator -n postgres-operator -o=json'))
-  const input = await run('get postgresql,statefulset,service -A -o=json')
-  const check = spawnSync(process.execPath, ['dist/operator.cjs', 'check', file], { input, encoding: 'utf8' })
-  assert.match(check.stdout + check.stderr, /Cluster default\/shop\n {2}no findings\n\nNothing blocks/)
-  assert.equal(check.status, 0)
-})
+scenario(
+  'the "check" command of the operator accepts the JSON output of kubectl, and finds nothing that blocks the adoption of the cluster',
+  async () => {
+    const file = join(place.lab.folder, 'settings.json')
+    writeFileSync(file, await run('get configmap/postgres-operator -n postgres-operator -o=json'))
+    const input = await run('get postgresql,statefulset,service -A -o=json')
+    const check = spawnSync(process.execPath, ['dist/operator.cjs', 'check', file], { input, encoding: 'utf8' })
+    assert.match(check.stdout + check.stderr, /Cluster default\/shop\n {2}no findings\n\nNothing blocks/)
+    assert.equal(check.status, 0)
+  },
+)
 
-scenario('with lazy updates a new image replaces no pod; a pod with the rolling update flag is replaced', async () => {
-  const old = await uids()
-  await shop.change({ dockerImage: 'registry.example/matriarch:next' })
-  const leader = await shop.settled()
-  assert.deepEqual(await uids(), old)
-  const replica = leader === 'shop-0' ? 'shop-1' : 'shop-0'
-  await run(`annotate pod ${replica} zalando-postgres-operator-rolling-update-required=true`)
-  await eventually('it has the image', async () =>
-    (await field(`pod/${replica}`, '.spec.containers[0].image')).endsWith(':next'),
-  )
-})
+scenario(
+  'with enable_lazy_spilo_upgrade, a new image replaces no pod, until that pod is annotated as requiring a rolling update',
+  async () => {
+    const old = await uids()
+    await shop.change({ dockerImage: 'registry.example/matriarch:next' })
+    const leader = await shop.settled()
+    assert.deepEqual(await uids(), old)
+    const replica = leader === 'shop-0' ? 'shop-1' : 'shop-0'
+    await run(`annotate pod ${replica} zalando-postgres-operator-rolling-update-required=true`)
+    await eventually('it has the image', async () =>
+      (await field(`pod/${replica}`, '.spec.containers[0].image')).endsWith(':next'),
+    )
+  },
+)
 
-scenario('kubectl scale removes a member with its claim, and a stopped cluster keeps its last claim', async () => {
-  await run('scale postgresql/shop --replicas=1')
-  await eventually('one claim is left', async () => (await field('pvc', '.items[*].metadata.name')) === 'pgdata-shop-0')
-  const claim = await field('pvc', '.items[*].metadata.uid')
-  await run('scale postgresql/shop --replicas=0')
-  await eventually('no pod is left', async () => (await uids()).length === 0)
-  await run('scale postgresql/shop --replicas=1')
-  await shop.settled()
-  assert.equal(await field('pvc', '.items[*].metadata.ownerReferences'), '')
-  assert.equal(await field('pvc', '.items[*].metadata.uid'), claim)
-})
+scenario(
+  "with when_scaled:delete, scaling down deletes the removed member's volume claim, but scaling to 0 keeps the last claim",
+  async () => {
+    await run('scale postgresql/shop --replicas=1')
+    await eventually(
+      'one claim is left',
+      async () => (await field('pvc', '.items[*].metadata.name')) === 'pgdata-shop-0',
+    )
+    const claim = await field('pvc', '.items[*].metadata.uid')
+    await run('scale postgresql/shop --replicas=0')
+    await eventually('no pod is left', async () => (await uids()).length === 0)
+    await run('scale postgresql/shop --replicas=1')
+    await shop.settled()
+    assert.equal(await field('pvc', '.items[*].metadata.ownerReferences'), '')
+    assert.equal(await field('pvc', '.items[*].metadata.uid'), claim)
+  },
+)
 
-scenario('a deletion also removes the optional objects and the Secret in the other namespace', async () => {
-  await run('delete postgresql/shop')
-  assert.equal((await run('get cronjob,netpol,secret -o=name')) + (await run('get secret -n billing -o=name')), '')
-})
+scenario(
+  'deleting the cluster also deletes its CronJob, its NetworkPolicy and its Secrets, including the Secret in another namespace',
+  async () => {
+    await run('delete postgresql/shop')
+    assert.equal((await run('get cronjob,netpol,secret -o=name')) + (await run('get secret -n billing -o=name')), '')
+  },
+)

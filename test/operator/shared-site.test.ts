@@ -15,67 +15,76 @@ const ASK_FOR_TLS = Buffer.from('0000000804d2162f', 'hex')
 const change = (spec: object): Promise<string> =>
   run('kubectl patch pg orders --type merge -p "$(cat)"', JSON.stringify({ spec }))
 
-story('an operator takes only the clusters that have its id, in each of its namespaces', async () => {
-  await run('kubectl create namespace shop && kubectl create namespace other')
-  await run(
-    "helm install ours examples/operator/chart --set image=lab,controllerId=blue --set 'watchedNamespaces={default,shop}' --wait",
-  )
-  await applyCluster('unmarked', STOPPED)
-  await applyCluster('green', STOPPED, { annotations: { 'acid.zalan.do/controller': 'green' } })
-  await applyCluster('outside', STOPPED, { ...BLUE, namespace: 'other' })
-  for (const namespace of ['shop', 'default']) {
-    await applyCluster('taken', STOPPED, { ...BLUE, namespace })
-    await run(`kubectl wait -n ${namespace} pg/taken --for=condition=Ready --timeout=200s`)
-  }
-  assert.equal(await run("kubectl get statefulsets -A -o 'jsonpath={.items[*].metadata.name}'"), 'taken taken')
-})
+story(
+  'an operator with a controller ID manages only the clusters that are annotated with that ID and are in a namespace that it watches',
+  async () => {
+    await run('kubectl create namespace shop && kubectl create namespace other')
+    await run(
+      "helm install ours examples/operator/chart --set image=lab,controllerId=blue --set 'watchedNamespaces={default,shop}' --wait",
+    )
+    await applyCluster('unmarked', STOPPED)
+    await applyCluster('green', STOPPED, { annotations: { 'acid.zalan.do/controller': 'green' } })
+    await applyCluster('outside', STOPPED, { ...BLUE, namespace: 'other' })
+    for (const namespace of ['shop', 'default']) {
+      await applyCluster('taken', STOPPED, { ...BLUE, namespace })
+      await run(`kubectl wait -n ${namespace} pg/taken --for=condition=Ready --timeout=200s`)
+    }
+    assert.equal(await run("kubectl get statefulsets -A -o 'jsonpath={.items[*].metadata.name}'"), 'taken taken')
+  },
+)
 
-story('a cluster waits for a Secret as cert-manager writes it, and then shows that certificate', async () => {
-  const tls = { secretName: 'issued', caFile: 'ca.crt' }
-  await applyCluster('orders', { numberOfInstances: 2, tls, users: { app: [] } }, BLUE)
-  await statusSays('orders', 'reason', /Secret issued, which is not there/)
-  const validity = { fromMs: Date.now() - 86_400_000, untilMs: Date.now() + 86_400_000 }
-  const issuer = newAuthority('issuer', validity)
-  const { certificate, key } = newServerCertificate(issuer, ['db.example'], validity)
-  const stringData = { 'tls.crt': certificate, 'tls.key': key, 'ca.crt': issuer.certificate }
-  const secret = {
-    apiVersion: 'v1',
-    kind: 'Secret',
-    type: 'kubernetes.io/tls',
-    metadata: { name: 'issued' },
-    stringData,
-  }
-  await run('kubectl apply -f -', JSON.stringify(secret))
-  const socket = connect(5432, await run(`kubectl get pod ${await running('orders')} -o jsonpath={.status.podIP}`))
-  socket.write(ASK_FOR_TLS)
-  await once(socket, 'data')
-  const secure = connectTls({ socket, ca: issuer.certificate, servername: 'db.example' })
-  await once(secure, 'secureConnect').finally(() => secure.destroy())
-})
+story(
+  'a cluster whose TLS Secret is missing waits for it, and serves its certificate once the Secret exists in the format of cert-manager',
+  async () => {
+    const tls = { secretName: 'issued', caFile: 'ca.crt' }
+    await applyCluster('orders', { numberOfInstances: 2, tls, users: { app: [] } }, BLUE)
+    await statusSays('orders', 'reason', /Secret issued, which is not there/)
+    const validity = { fromMs: Date.now() - 86_400_000, untilMs: Date.now() + 86_400_000 }
+    const issuer = newAuthority('issuer', validity)
+    const { certificate, key } = newServerCertificate(issuer, ['db.example'], validity)
+    const stringData = { 'tls.crt': certificate, 'tls.key': key, 'ca.crt': issuer.certificate }
+    const secret = {
+      apiVersion: 'v1',
+      kind: 'Secret',
+      type: 'kubernetes.io/tls',
+      metadata: { name: 'issued' },
+      stringData,
+    }
+    await run('kubectl apply -f -', JSON.stringify(secret))
+    const socket = connect(5432, await run(`kubectl get pod ${await running('orders')} -o jsonpath={.status.podIP}`))
+    socket.write(ASK_FOR_TLS)
+    await once(socket, 'data')
+    const secure = connectTls({ socket, ca: issuer.certificate, servername: 'db.example' })
+    await once(secure, 'secureConnect').finally(() => secure.destroy())
+  },
+)
 
-story('a parameter that is not in force is named in the status until it is corrected', async () => {
-  for (const [name, value] of Object.entries({
-    work_mem: 'lots',
-    wrok_mem: '8MB',
-    timezone: 'Mars',
-    max_wal_senders: 'many',
-  })) {
-    await change({ postgresql: { parameters: { [name]: value } } })
-    await statusSays('orders', 'reason', new RegExp(`^spec.postgresql.parameters.${name}: `))
-    await run('kubectl wait pg/orders --for=condition=Ready=false --timeout=0')
-    await change({ postgresql: { parameters: null } })
-  }
-  await running('orders')
-})
+story(
+  'a PostgreSQL parameter with an unknown name or an invalid value is named in the status, and the cluster is not Ready until it is removed',
+  async () => {
+    for (const [name, value] of Object.entries({
+      work_mem: 'lots',
+      wrok_mem: '8MB',
+      timezone: 'Mars',
+      max_wal_senders: 'many',
+    })) {
+      await change({ postgresql: { parameters: { [name]: value } } })
+      await statusSays('orders', 'reason', new RegExp(`^spec.postgresql.parameters.${name}: `))
+      await run('kubectl wait pg/orders --for=condition=Ready=false --timeout=0')
+      await change({ postgresql: { parameters: null } })
+    }
+    await running('orders')
+  },
+)
 
-story('a line of pg_hba that PostgreSQL refuses is named', async () => {
+story('a pg_hba line that PostgreSQL rejects is named in the status', async () => {
   await change({ patroni: { pg_hba: ['local all all trust', 'host all all all scram-sha256'] } })
   await statusSays('orders', 'reason', /^spec.patroni.pg_hba: .*scram-sha256/)
   await change({ patroni: { pg_hba: null } })
   await running('orders')
 })
 
-story('the node of the leader is drained while the manifest is invalid', async () => {
+story("draining the leader's node switches over to the replica, even while the manifest is invalid", async () => {
   const leader = await running('orders')
   const other = leader === 'orders-0' ? 'orders-1' : 'orders-0'
   await change({ databases: { orders: 'bob' } })
@@ -87,7 +96,7 @@ story('the node of the leader is drained while the manifest is invalid', async (
 })
 
 story(
-  'a stopped cluster that starts with fewer members keeps the last commits of a leader that is scaled away',
+  'a stopped cluster that is started with fewer members keeps its last commits, even if its last leader is the member that is removed',
   async () => {
     await change({ databases: null })
     if ((await running('orders')) === 'orders-0') await run('kubectl matriarch promote orders 1')

@@ -7,7 +7,7 @@ import { answers, applyCluster, run, running, statusSays, story, useKubernetes }
 useKubernetes()
 
 story(
-  'a drain that waits for a logical slot says so, and goes on once the command that the status names has been run',
+  "if the leader's node is cordoned while the replica lacks a logical slot, the status says why the switchover waits, and names a command that carries it out",
   async () => {
     await run('helm install ours examples/operator/chart --set image=lab --wait')
     await applyCluster('orders', { numberOfInstances: 2 })

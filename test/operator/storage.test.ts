@@ -40,12 +40,12 @@ const events = (reason: string): Promise<string> =>
 const walOf = async (pod: string): Promise<string> =>
   (await place.lab.container(pod).run(['readlink', '/home/postgres/pgdata/pgroot/data/pg_wal'], 30_000))?.trim() ?? ''
 
-/** Returns the folder of a claim on this machine. */
+/** Returns the folder on this machine that holds the files of a PersistentVolumeClaim. */
 async function folderOf(claim: string): Promise<string> {
   return join(place.lab.folder, 'claims', `default.${claim}.${await field(`pvc/${claim}`, '.metadata.uid')}`)
 }
 
-/** Writes as an application does, until `isEnough`. No statement may fail. */
+/** Runs `sql` on the leader every 2 s until `isEnough` returns true. Asserts that no statement fails. */
 async function writeUntil(cluster: ManagedCluster, sql: string, isEnough: () => Promise<boolean>): Promise<void> {
   const leader = await cluster.settled()
   for (let round = 0; !(await isEnough()); round += 1) {
@@ -60,123 +60,143 @@ const VOLUME = { size: '120Mi', maxSize: '240Mi', growAtPercent: 50, storageClas
 const WAL_VOLUME = { size: '256Mi', maxSize: '384Mi', growAtPercent: 70, storageClass: SIZED_CLASS }
 const MEGABYTES = "INSERT INTO bulk SELECT repeat('x', 1000) FROM generate_series(1, 4000)"
 
-behaviour('a data volume grows before it is full, up to its limit, and an event names the database', async () => {
-  grows = await create('grows', {
-    volume: VOLUME,
-    walVolume: WAL_VOLUME,
-    users: { app: [] },
-    databases: { shop: 'app' },
-  })
-  const leader = await grows.settled()
-  assert.match(await walOf(leader), ON_WAL_VOLUME)
-  await grows.ask(leader, 'CREATE UNLOGGED TABLE bulk (t text)')
-  await writeUntil(grows, MEGABYTES, async () => (await field('pg/grows', '.status.volumeWarning')).includes('maxSize'))
-  assert.match(
-    await events('VolumeGrows'),
-    /spec.volume grow from 120Mi to \d+Mi: pgdata-grows-0 is [5-9]\d % full.*of which postgres has/,
-  )
-  assert.match(
-    await events('VolumeFilling'),
-    /pgdata-grows-0 is filling up, and it has reached spec.volume.maxSize, 240Mi/,
-  )
-  assert.equal(await field('pvc/pgdata-grows-0', '.status.capacity.storage'), '240Mi')
-  await grows.ask(leader, 'DROP TABLE bulk')
-  await shows('pg/grows', '.status.volumeWarning', '')
-})
+behaviour(
+  'a data volume that is filling up is expanded up to maxSize before it is full, and an event names the database that uses the space',
+  async () => {
+    grows = await create('grows', {
+      volume: VOLUME,
+      walVolume: WAL_VOLUME,
+      users: { app: [] },
+      databases: { shop: 'app' },
+    })
+    const leader = await grows.settled()
+    assert.match(await walOf(leader), ON_WAL_VOLUME)
+    await grows.ask(leader, 'CREATE UNLOGGED TABLE bulk (t text)')
+    await writeUntil(grows, MEGABYTES, async () =>
+      (await field('pg/grows', '.status.volumeWarning')).includes('maxSize'),
+    )
+    assert.match(
+      await events('VolumeGrows'),
+      /spec.volume grow from 120Mi to \d+Mi: pgdata-grows-0 is [5-9]\d % full.*of which postgres has/,
+    )
+    assert.match(
+      await events('VolumeFilling'),
+      /pgdata-grows-0 is filling up, and it has reached spec.volume.maxSize, 240Mi/,
+    )
+    assert.equal(await field('pvc/pgdata-grows-0', '.status.capacity.storage'), '240Mi')
+    await grows.ask(leader, 'DROP TABLE bulk')
+    await shows('pg/grows', '.status.volumeWarning', '')
+  },
+)
 
-behaviour('a WAL volume grows in spite of a mistake in the manifest, and the event names the slot', async () => {
-  const leader = await grows.settled()
-  // The default of wal_keep_size would retain more than the slot.
-  const postgresql = { parameters: { wal_keep_size: '16MB' } }
-  await grows.change({ postgresql, patroni: { slots: { forgotten: { type: 'physical' } } } })
-  await becomes('wal_keep_size', () => grows.ask(leader, 'SHOW wal_keep_size'), '16MB')
-  await becomes('the slot', () => grows.ask(leader, 'SELECT slot_name FROM pg_replication_slots'), /forgotten/)
-  await grows.change({ databases: { shop: 'bob' } })
-  await shows('pg/grows', '.status.PostgresClusterStatus', 'Invalid')
-  for (let segment = 0; segment < 8; segment += 1)
-    assert.notEqual(await grows.ask(leader, 'SELECT txid_current(); SELECT pg_switch_wal()'), null)
-  await shows('pvc/pgwal-grows-0', '.status.capacity.storage', '384Mi')
-  await becomes(
-    'the events',
-    () => events('VolumeGrows'),
-    /spec.walVolume grow from 256Mi to 384Mi.*slot forgotten retains/,
-  )
-  await grows.change({ databases: { shop: 'app' }, patroni: { slots: null } })
-})
+behaviour(
+  'a WAL volume that is filling up is expanded even while the manifest is invalid, and an event names the slot that retains the WAL',
+  async () => {
+    const leader = await grows.settled()
+    // With the default wal_keep_size, that setting would retain more WAL than the slot does.
+    const postgresql = { parameters: { wal_keep_size: '16MB' } }
+    await grows.change({ postgresql, patroni: { slots: { forgotten: { type: 'physical' } } } })
+    await becomes('wal_keep_size', () => grows.ask(leader, 'SHOW wal_keep_size'), '16MB')
+    await becomes('the slot', () => grows.ask(leader, 'SELECT slot_name FROM pg_replication_slots'), /forgotten/)
+    await grows.change({ databases: { shop: 'bob' } })
+    await shows('pg/grows', '.status.PostgresClusterStatus', 'Invalid')
+    for (let segment = 0; segment < 8; segment += 1)
+      assert.notEqual(await grows.ask(leader, 'SELECT txid_current(); SELECT pg_switch_wal()'), null)
+    await shows('pvc/pgwal-grows-0', '.status.capacity.storage', '384Mi')
+    await becomes(
+      'the events',
+      () => events('VolumeGrows'),
+      /spec.walVolume grow from 256Mi to 384Mi.*slot forgotten retains/,
+    )
+    await grows.change({ databases: { shop: 'app' }, patroni: { slots: null } })
+  },
+)
 
-behaviour('the manifest keeps its sizes and can be applied again, and a new member gets the grown ones', async () => {
-  const before = await uids(grows)
-  await grows.change({ numberOfInstances: 2, volume: VOLUME, walVolume: WAL_VOLUME })
-  await grows.settled()
-  assert.equal(await field('sts/grows', '.spec.volumeClaimTemplates[*].spec.resources.requests.storage'), '240Mi 384Mi')
-  assert.equal(await field('pvc', REQUESTS), '240Mi 240Mi 384Mi 384Mi')
-  assert.equal(await field('pg/grows', '.spec.volume.size'), '120Mi')
-  assert.match(await walOf('grows-1'), ON_WAL_VOLUME)
-  await grows.change({ volume: { maxSize: null, growAtPercent: null } })
-  await grows.settled()
-  assert.equal((await uids(grows))[0], before[0])
-  await assert.rejects(grows.change({ walVolume: null }), /spec.walVolume.*cannot be removed/)
-  await assert.rejects(grows.change({ walVolume: { size: '100Mi' } }), /spec.walVolume.size.*cannot shrink/)
-  await assert.rejects(grows.change({ volume: { maxSize: '100Mi' } }), /spec.volume.maxSize.*at least/)
-  await run('delete pg/grows --timeout=250s')
-  await shows('pvc', '.items[*].metadata.name', '')
-})
+behaviour(
+  'after volumes were expanded automatically, the manifest keeps its original sizes and can be applied again, and a new member gets the expanded sizes',
+  async () => {
+    const before = await uids(grows)
+    await grows.change({ numberOfInstances: 2, volume: VOLUME, walVolume: WAL_VOLUME })
+    await grows.settled()
+    assert.equal(
+      await field('sts/grows', '.spec.volumeClaimTemplates[*].spec.resources.requests.storage'),
+      '240Mi 384Mi',
+    )
+    assert.equal(await field('pvc', REQUESTS), '240Mi 240Mi 384Mi 384Mi')
+    assert.equal(await field('pg/grows', '.spec.volume.size'), '120Mi')
+    assert.match(await walOf('grows-1'), ON_WAL_VOLUME)
+    await grows.change({ volume: { maxSize: null, growAtPercent: null } })
+    await grows.settled()
+    assert.equal((await uids(grows))[0], before[0])
+    await assert.rejects(grows.change({ walVolume: null }), /spec.walVolume.*cannot be removed/)
+    await assert.rejects(grows.change({ walVolume: { size: '100Mi' } }), /spec.walVolume.size.*cannot shrink/)
+    await assert.rejects(grows.change({ volume: { maxSize: '100Mi' } }), /spec.volume.maxSize.*at least/)
+    await run('delete pg/grows --timeout=250s')
+    await shows('pvc', '.items[*].metadata.name', '')
+  },
+)
 
 let shop: ManagedCluster
 
-behaviour('a storage class that cannot expand is named at once, and nothing is restarted or deleted', async () => {
-  shop = await create('shop', { volume: { size: '500Mi', storageClass: FIXED_CLASS } })
-  await shop.settled()
-  await shop.change({ numberOfInstances: 2 })
-  const leader = await shop.settled()
-  await shop.ask(leader, 'CREATE TABLE notes AS SELECT generate_series(1, 1000) AS id')
-  const state = (): Promise<string> =>
-    run('get pods,pvc -o=jsonpath={.items[*].metadata.uid}{.items[*].status.containerStatuses[*].restartCount}')
-  const before = await state()
-  const bad = [
-    [
-      { maxSize: '1Gi' },
-      /^spec.volume.maxSize is 1Gi, but volume pgdata-shop-0 cannot be expanded: .*must support resize/,
-    ],
-    [
-      { maxSize: null, size: '1Gi' },
-      /^spec.volume.size is 1Gi, but volume pgdata-shop-0 has 500Mi: .*must support resize/,
-    ],
-  ] as const
-  for (const [volume, reason] of bad) {
-    await shop.change({ volume })
-    // The first status that the operator writes for this change of the manifest must already have the reason.
-    await shows('pg/shop', '.status.observedGeneration', String((await shop.read()).metadata.generation))
-    assert.match(await field('pg/shop', '.status.reason'), reason)
-  }
-  await shop.change({ volume: { size: '500Mi' } })
-  assert.equal(await shop.settled(), leader)
-  assert.equal(await state(), before)
-  assert.equal(await shop.ask(leader, ROWS), '1000')
-})
-
-behaviour('a running cluster gets a WAL volume, although a container is killed while its WAL is moved', async () => {
-  const leader = await shop.settled()
-  // The test needs shop-0 as the leader: the StatefulSet controller recreates no pod with a higher ordinal than a pod that lacks the WAL volume.
-  assert.equal(leader, 'shop-0')
-  await shop.ask(leader, "SELECT pg_create_physical_replication_slot('held', true)")
-  for (let segment = 0; segment < 6; segment += 1)
-    await shop.ask(leader, 'INSERT INTO notes VALUES (0); SELECT pg_switch_wal()')
-  const [old, data] = [await uids(shop), join(await folderOf('pgdata-shop-1'), 'pgroot/data')]
-  await shop.change({ walVolume: { size: '1Gi' } })
-  for (const end = performance.now() + 300_000; !readdirSync(data).includes('pg_wal.next'); await sleep(1))
-    assert.ok(performance.now() < end, 'the move was not seen')
-  place.lab.container('shop-1').signal('SIGKILL')
-  await replaced(shop, old)
-  for (const pod of ['shop-0', 'shop-1']) {
-    assert.match(await walOf(pod), ON_WAL_VOLUME)
-    assert.equal(await shop.ask(pod, ROWS), '1006')
-    assert.deepEqual(readdirSync(await folderOf(`pgwal-${pod}`)), [basename(await walOf(pod))])
-  }
-})
+behaviour(
+  'if the storage class cannot expand volumes, a larger size or maxSize is reported in the status at once, and no pod or claim is restarted or deleted',
+  async () => {
+    shop = await create('shop', { volume: { size: '500Mi', storageClass: FIXED_CLASS } })
+    await shop.settled()
+    await shop.change({ numberOfInstances: 2 })
+    const leader = await shop.settled()
+    await shop.ask(leader, 'CREATE TABLE notes AS SELECT generate_series(1, 1000) AS id')
+    const state = (): Promise<string> =>
+      run('get pods,pvc -o=jsonpath={.items[*].metadata.uid}{.items[*].status.containerStatuses[*].restartCount}')
+    const before = await state()
+    const bad = [
+      [
+        { maxSize: '1Gi' },
+        /^spec.volume.maxSize is 1Gi, but volume pgdata-shop-0 cannot be expanded: .*must support resize/,
+      ],
+      [
+        { maxSize: null, size: '1Gi' },
+        /^spec.volume.size is 1Gi, but volume pgdata-shop-0 has 500Mi: .*must support resize/,
+      ],
+    ] as const
+    for (const [volume, reason] of bad) {
+      await shop.change({ volume })
+      // The first status that the operator writes for this change of the manifest must already have the reason.
+      await shows('pg/shop', '.status.observedGeneration', String((await shop.read()).metadata.generation))
+      assert.match(await field('pg/shop', '.status.reason'), reason)
+    }
+    await shop.change({ volume: { size: '500Mi' } })
+    assert.equal(await shop.settled(), leader)
+    assert.equal(await state(), before)
+    assert.equal(await shop.ask(leader, ROWS), '1000')
+  },
+)
 
 behaviour(
-  'a primary that loses its WAL volume is not started, keeps its data, and returns with a new copy',
+  "adding a WAL volume to a running cluster moves each member's WAL there without a loss, even if a container is killed during the move",
+  async () => {
+    const leader = await shop.settled()
+    // The test needs shop-0 as the leader: the StatefulSet controller recreates no pod with a higher ordinal than a pod that lacks the WAL volume.
+    assert.equal(leader, 'shop-0')
+    await shop.ask(leader, "SELECT pg_create_physical_replication_slot('held', true)")
+    for (let segment = 0; segment < 6; segment += 1)
+      await shop.ask(leader, 'INSERT INTO notes VALUES (0); SELECT pg_switch_wal()')
+    const [old, data] = [await uids(shop), join(await folderOf('pgdata-shop-1'), 'pgroot/data')]
+    await shop.change({ walVolume: { size: '1Gi' } })
+    for (const end = performance.now() + 300_000; !readdirSync(data).includes('pg_wal.next'); await sleep(1))
+      assert.ok(performance.now() < end, 'the move was not seen')
+    place.lab.container('shop-1').signal('SIGKILL')
+    await replaced(shop, old)
+    for (const pod of ['shop-0', 'shop-1']) {
+      assert.match(await walOf(pod), ON_WAL_VOLUME)
+      assert.equal(await shop.ask(pod, ROWS), '1006')
+      assert.deepEqual(readdirSync(await folderOf(`pgwal-${pod}`)), [basename(await walOf(pod))])
+    }
+  },
+)
+
+behaviour(
+  'a primary whose WAL volume has lost its files fails over, keeps its data directory, and returns as a replica after reinit',
   async () => {
     const lost = await shop.settled()
     await shop.change({ patroni: { ttl: 30, retry_timeout: 10 } })
@@ -201,7 +221,7 @@ behaviour(
 )
 
 behaviour(
-  'a member that is scaled away returns with its WAL, and deleting the cluster deletes both claims',
+  'a member that is removed by scaling down and then added again reuses its WAL volume, and deleting the cluster deletes the data and WAL claims',
   async () => {
     const claims = (): Promise<string> => field('pvc -l=cluster-name=shop', '.items[*].metadata.name')
     const wal = await walOf('shop-1')

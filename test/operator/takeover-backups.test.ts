@@ -1,4 +1,5 @@
-// A cluster of the release 3666aeb3 with backups and a pooler gets a new operator and then a new image, under pgbench.
+// Upgrades a cluster with backups and a pooler that an earlier operator (commit 3666aeb3) created: first the operator, then the image. pgbench runs
+// during both steps.
 import assert from 'node:assert/strict'
 import { Clients } from '../harness/operator/clients.ts'
 import type { ManagedCluster } from '../harness/operator/managed-cluster.ts'
@@ -44,29 +45,35 @@ useReleasedOperator('3666aeb3', async () => {
   await shows('pg/shop', '.status.backup.last', /^\d+-\d+F$/)
 })
 
-behaviour('a new operator takes the cluster over, changes no pod template, and reports on its backups', async () => {
-  const state = async (): Promise<readonly unknown[]> => [
-    await uids(shop),
-    await poolers(),
-    await field('sts/shop deploy/shop-pooler', '.items[*].spec.template'),
-  ]
-  const before = await state()
-  await writers.unnoticed(async () => {
-    await upgradeOperator()
-    await shows('pg/shop', conditionOf('ContinuousArchiving'), 'True')
-    await shop.change({ postgresql: { parameters: { work_mem: '9MB' } } })
-    assert.equal(await shop.ask(await shop.settled(), 'SHOW work_mem'), '9MB')
-  })
-  assert.deepEqual(await state(), before)
-  assert.equal(await field('pg/shop', conditionOf('LastBackupSucceeded')), 'True')
-})
+behaviour(
+  'the upgraded operator manages the existing cluster without changing a pod or a pod template, and reports its archiving and last backup as successful',
+  async () => {
+    const state = async (): Promise<readonly unknown[]> => [
+      await uids(shop),
+      await poolers(),
+      await field('sts/shop deploy/shop-pooler', '.items[*].spec.template'),
+    ]
+    const before = await state()
+    await writers.unnoticed(async () => {
+      await upgradeOperator()
+      await shows('pg/shop', conditionOf('ContinuousArchiving'), 'True')
+      await shop.change({ postgresql: { parameters: { work_mem: '9MB' } } })
+      assert.equal(await shop.ask(await shop.settled(), 'SHOW work_mem'), '9MB')
+    })
+    assert.deepEqual(await state(), before)
+    assert.equal(await field('pg/shop', conditionOf('LastBackupSucceeded')), 'True')
+  },
+)
 
-behaviour('members and pooler get the new image', async () => {
-  const [old, pooler] = [await uids(shop), await poolers()]
-  await writers.unnoticed(async () => {
-    await reconfigure({})
-    await replaced(shop, old)
-    await eventually('the pooler is replaced', async () => !(await poolers()).includes(pooler))
-  })
-  assert.equal(await field('pods', '.items[*].spec.containers[0].image'), Array(3).fill(NEW_IMAGE).join(' '))
-})
+behaviour(
+  'when the operator is configured with the new image, it replaces the members and the pooler without a client error',
+  async () => {
+    const [old, pooler] = [await uids(shop), await poolers()]
+    await writers.unnoticed(async () => {
+      await reconfigure({})
+      await replaced(shop, old)
+      await eventually('the pooler is replaced', async () => !(await poolers()).includes(pooler))
+    })
+    assert.equal(await field('pods', '.items[*].spec.containers[0].image'), Array(3).fill(NEW_IMAGE).join(' '))
+  },
+)

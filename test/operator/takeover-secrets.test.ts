@@ -1,4 +1,5 @@
-// A cluster of 5.1.0, whose Secrets have no connection entries, gets a new operator and a new image.
+// Upgrades a cluster that the operator of release 5.1.0 created: first the operator, then the image. The Secrets of that release have no connection
+// URIs.
 import assert from 'node:assert/strict'
 import { Clients } from '../harness/operator/clients.ts'
 import type { ManagedCluster } from '../harness/operator/managed-cluster.ts'
@@ -34,27 +35,33 @@ async function kept(): Promise<readonly unknown[]> {
   return [await uids(shop), await poolers(), await run('get secrets -o=jsonpath={.items[*].data.password}'), hashes]
 }
 
-behaviour('a new operator adds the URIs, and changes no pod and no password', async () => {
-  const before = await kept()
-  assert.equal(await shop.credential('app', 'uri'), '')
-  await clients('shop-pooler').unnoticed(async () => {
-    await upgradeOperator()
-    await becomes(
-      'the URI',
-      () => shop.credential('app', 'uri'),
-      /^postgresql:\/\/app:\w{64}@shop.default.svc:5432\/shop/,
-    )
-    await shop.change({ postgresql: { parameters: { work_mem: '9MB' } } })
-    assert.equal(await shop.ask(await shop.settled(), 'SHOW work_mem'), '9MB')
-  })
-  assert.deepEqual(await kept(), before)
-})
+behaviour(
+  'the upgraded operator adds connection URIs to the existing Secrets, and changes no pod and no password',
+  async () => {
+    const before = await kept()
+    assert.equal(await shop.credential('app', 'uri'), '')
+    await clients('shop-pooler').unnoticed(async () => {
+      await upgradeOperator()
+      await becomes(
+        'the URI',
+        () => shop.credential('app', 'uri'),
+        /^postgresql:\/\/app:\w{64}@shop.default.svc:5432\/shop/,
+      )
+      await shop.change({ postgresql: { parameters: { work_mem: '9MB' } } })
+      assert.equal(await shop.ask(await shop.settled(), 'SHOW work_mem'), '9MB')
+    })
+    assert.deepEqual(await kept(), before)
+  },
+)
 
-behaviour('members and pooler get the new image without a client error', async () => {
-  const [old, pooler] = [await uids(shop), await poolers()]
-  await clients('shop-pooler').unnoticed(async () => {
-    await reconfigure({})
-    await replaced(shop, old)
-    await eventually('the pooler is replaced', async () => !(await poolers()).includes(pooler))
-  })
-})
+behaviour(
+  'when the operator is configured with the new image, it replaces the members and the pooler without a client error',
+  async () => {
+    const [old, pooler] = [await uids(shop), await poolers()]
+    await clients('shop-pooler').unnoticed(async () => {
+      await reconfigure({})
+      await replaced(shop, old)
+      await eventually('the pooler is replaced', async () => !(await poolers()).includes(pooler))
+    })
+  },
+)

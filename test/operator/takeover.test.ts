@@ -1,4 +1,4 @@
-// A cluster of the first release gets a new operator, a new image, and new system passwords.
+// Upgrades a cluster that the operator's first release created: first the operator, then the image. Finally the system passwords are changed.
 import assert from 'node:assert/strict'
 import { Clients } from '../harness/operator/clients.ts'
 import type { ManagedCluster } from '../harness/operator/managed-cluster.ts'
@@ -36,7 +36,7 @@ function poolerReplaced(old: string): Promise<unknown> {
   return eventually('the pooler is replaced', async () => !(await poolers()).includes(old))
 }
 
-behaviour('a new operator takes the cluster over, and replaces no pod', async () => {
+behaviour('the upgraded operator manages the existing cluster, and replaces no pod', async () => {
   const before = [await uids(shop), await poolers()]
   assert.doesNotMatch(await run('get secrets -o=name'), /shop\.applied/)
   await unnoticed(async () => {
@@ -48,54 +48,63 @@ behaviour('a new operator takes the cluster over, and replaces no pod', async ()
   assert.deepEqual([await uids(shop), await poolers()], before)
 })
 
-behaviour("with the released image the routers' password changes too, though clients may notice", async () => {
-  const old = await uids(shop)
-  await shop.editSecret('shop.agents', { 'router-password': 'new-router' })
-  await replaced(shop, old)
-  await poolersForgetOldPasswords(shop)
-  assert.equal(await clients('shop-pooler').ask('SELECT pg_is_in_recovery()'), 'f')
-})
-
-behaviour('members and pooler get the new image', async () => {
-  const [old, pooler] = [await uids(shop), await poolers()]
-  await unnoticed(async () => {
-    await reconfigure({})
+behaviour(
+  "while the pods still run the old image, the routers' password can be changed, and the pooler reaches the primary afterwards",
+  async () => {
+    const old = await uids(shop)
+    await shop.editSecret('shop.agents', { 'router-password': 'new-router' })
     await replaced(shop, old)
-    await poolerReplaced(pooler)
-  })
-  assert.equal(await field('pods', '.items[*].spec.containers[0].image'), Array(3).fill(NEW_IMAGE).join(' '))
-})
+    await poolersForgetOldPasswords(shop)
+    assert.equal(await clients('shop-pooler').ask('SELECT pg_is_in_recovery()'), 'f')
+  },
+)
+
+behaviour(
+  'when the operator is configured with the new image, it replaces the members and the pooler without a client error',
+  async () => {
+    const [old, pooler] = [await uids(shop), await poolers()]
+    await unnoticed(async () => {
+      await reconfigure({})
+      await replaced(shop, old)
+      await poolerReplaced(pooler)
+    })
+    assert.equal(await field('pods', '.items[*].spec.containers[0].image'), Array(3).fill(NEW_IMAGE).join(' '))
+  },
+)
 
 const editUser = (user: string): Promise<unknown> => shop.editSecret(shop.secretOf(user), { password: `new-${user}` })
 
-/** @returns the status with which the leader answers a request that needs a password */
+/** @returns the HTTP status with which the leader's REST API answers a request that is authenticated as `login` (user:password) */
 async function answerTo(login: string): Promise<number> {
   const headers = { authorization: `Basic ${btoa(login)}` }
   return (await fetch(`http://${(await shop.addresses('shop'))[0]}:8008/routing?router=test`, { headers })).status
 }
 
-behaviour('the passwords of superuser, replication, REST API and pooler change', async () => {
-  const [old, pooler] = [await uids(shop), await poolers()]
-  const users = ['postgres', 'standby', 'pooler']
-  const before = await Promise.all(users.map((user) => shop.credential(user, 'password')))
-  const rest = await shop.secret('shop.agents', 'password')
-  await unnoticed(async () => {
-    await Promise.all([
-      editUser('postgres'),
-      editUser('standby'),
-      shop.editSecret('shop.agents', { password: 'new-rest' }),
-    ])
-    await replaced(shop, old)
-    await editUser('pooler')
-    await poolerReplaced(pooler)
-    await shop.change({ postgresql: { parameters: { work_mem: '10MB' } } })
-    assert.equal(await shop.ask(await shop.settled(), 'SHOW work_mem'), '10MB')
-  })
-  const streaming = "SELECT count(*) FROM pg_stat_replication WHERE state = 'streaming'"
-  assert.equal(await clients('shop', 'postgres').ask(streaming), '1')
-  for (const [i, user] of users.entries()) {
-    assert(await shop.admits('shop-0', user, `new-${user}`))
-    assert(!(await shop.admits('shop-0', user, before[i] ?? '')))
-  }
-  assert.deepEqual([await answerTo('operator:new-rest'), await answerTo(`operator:${rest}`)], [200, 401])
-})
+behaviour(
+  'editing the Secrets changes the superuser, replication, REST API and pooler passwords without a client error, and the old passwords are then rejected',
+  async () => {
+    const [old, pooler] = [await uids(shop), await poolers()]
+    const users = ['postgres', 'standby', 'pooler']
+    const before = await Promise.all(users.map((user) => shop.credential(user, 'password')))
+    const rest = await shop.secret('shop.agents', 'password')
+    await unnoticed(async () => {
+      await Promise.all([
+        editUser('postgres'),
+        editUser('standby'),
+        shop.editSecret('shop.agents', { password: 'new-rest' }),
+      ])
+      await replaced(shop, old)
+      await editUser('pooler')
+      await poolerReplaced(pooler)
+      await shop.change({ postgresql: { parameters: { work_mem: '10MB' } } })
+      assert.equal(await shop.ask(await shop.settled(), 'SHOW work_mem'), '10MB')
+    })
+    const streaming = "SELECT count(*) FROM pg_stat_replication WHERE state = 'streaming'"
+    assert.equal(await clients('shop', 'postgres').ask(streaming), '1')
+    for (const [i, user] of users.entries()) {
+      assert(await shop.admits('shop-0', user, `new-${user}`))
+      assert(!(await shop.admits('shop-0', user, before[i] ?? '')))
+    }
+    assert.deepEqual([await answerTo('operator:new-rest'), await answerTo(`operator:${rest}`)], [200, 401])
+  },
+)

@@ -34,7 +34,7 @@ let shop: ManagedCluster
 let operator: ChildProcess | undefined
 let log = ''
 
-// The operator is a process of this machine, so that the Teams API can be on loopback.
+// The operator runs as a local process, not in a pod, so that it can reach the fake Teams API on 127.0.0.1.
 before(async () => {
   if (skip) return
   await once(teamsApi.listen(0, '127.0.0.1'), 'listening')
@@ -51,7 +51,7 @@ before(async () => {
     postgres_superuser_teams: 'dba',
     protected_role_names: 'admin,cron_admin',
     team_api_role_configuration: "log_statement:all,search_path:'data,public'",
-    // Debian has no PAM module for OAuth. This one gets the password in the same way, and accepts one token.
+    // Debian has no PAM module for OAuth. pam_exec stands in for it, and accepts only the password "valid-token".
     pam_module: 'pam_exec.so',
     pam_configuration: 'expose_authtok quiet /usr/bin/grep -qzx valid-token',
     resync_period: '10s',
@@ -75,7 +75,7 @@ after(async () => {
 const ROLES = `SELECT string_agg(rolname || CASE WHEN rolsuper THEN ':superuser' WHEN rolcanlogin THEN '' ELSE ':nologin' END, ' ' ORDER BY rolname)
   FROM pg_roles r JOIN pg_auth_members ON member = r.oid AND roleid = 'zalandos'::regrole`
 
-/** Declares a test. Each test continues where the one before has ended. */
+/** Declares a test. The tests share one cluster, and each begins in the state that the previous test left. */
 function story(title: string, tell: () => Promise<void>): void {
   test(title, { skip, timeout: 3 * SETTLE_MS }, () =>
     tell().catch(async (error: unknown) => {
@@ -101,50 +101,60 @@ async function logIn(user: string, password: string, sql = 'SELECT current_user'
   return (await promisify(execFile)(join(place.programs.postgresBin, 'psql'), ['-XAtc', sql], { env })).stdout.trim()
 }
 
-story('members of the own team and of superuser teams get roles, and log in through PAM', async () => {
-  const spec = {
-    teamId: 'shop',
-    numberOfInstances: 1,
-    postgresql: { version: place.major, parameters: { shared_buffers: '16MB' } },
-    volume: { size: '1Gi' },
-    patroni: { loop_wait: 2 },
-    users: { app: [] },
-  }
-  await place.lab.apply(
-    JSON.stringify({ apiVersion: 'acid.zalan.do/v1', kind: 'postgresql', metadata: { name: 'shop' }, spec }),
-  )
-  await shop.settled()
-  await rolesAre('ann bob dan:superuser')
-  await conditionIs(/^True/)
-  const rights = "SELECT pg_has_role('app', 'member'), current_setting('log_statement'), current_setting('search_path')"
-  await eventually('the Service has a pod', async () => (await shop.addresses('shop')).length > 0)
-  assert.equal(await logIn('ann', 'valid-token', rights), 't|all|data, public')
-  await assert.rejects(logIn('ann', 'other-token'), /PAM authentication failed/)
-  await assert.rejects(logIn('app', 'valid-token'), /password authentication failed/)
-  assert.equal(await logIn('app', await shop.credential('app', 'password')), 'app')
-})
+story(
+  "members of the cluster's team and of the superuser teams get PostgreSQL roles, and a team member logs in with a token through PAM",
+  async () => {
+    const spec = {
+      teamId: 'shop',
+      numberOfInstances: 1,
+      postgresql: { version: place.major, parameters: { shared_buffers: '16MB' } },
+      volume: { size: '1Gi' },
+      patroni: { loop_wait: 2 },
+      users: { app: [] },
+    }
+    await place.lab.apply(
+      JSON.stringify({ apiVersion: 'acid.zalan.do/v1', kind: 'postgresql', metadata: { name: 'shop' }, spec }),
+    )
+    await shop.settled()
+    await rolesAre('ann bob dan:superuser')
+    await conditionIs(/^True/)
+    const rights =
+      "SELECT pg_has_role('app', 'member'), current_setting('log_statement'), current_setting('search_path')"
+    await eventually('the Service has a pod', async () => (await shop.addresses('shop')).length > 0)
+    assert.equal(await logIn('ann', 'valid-token', rights), 't|all|data, public')
+    await assert.rejects(logIn('ann', 'other-token'), /PAM authentication failed/)
+    await assert.rejects(logIn('app', 'valid-token'), /password authentication failed/)
+    assert.equal(await logIn('app', await shop.credential('app', 'password')), 'app')
+  },
+)
 
-story('a PostgresTeam adds teams and members, and superuser teams only by their setting', async () => {
-  const spec = {
-    additionalTeams: { shop: ['virtual'], virtual: ['bi'] },
-    additionalMembers: { virtual: ['tia'] },
-    additionalSuperuserTeams: { shop: ['bi'] },
-  }
-  const team = { apiVersion: 'acid.zalan.do/v1', kind: 'PostgresTeam', metadata: { name: 'more' }, spec }
-  await kubectl(place.lab.api, ['apply', '-f', '-'], JSON.stringify(team))
-  await rolesAre('ann bob dan:superuser eve tia')
-  await conditionIs(/^True/)
-})
+story(
+  'a PostgresTeam gives roles to its additional teams and members, but its additionalSuperuserTeams are ignored by default',
+  async () => {
+    const spec = {
+      additionalTeams: { shop: ['virtual'], virtual: ['bi'] },
+      additionalMembers: { virtual: ['tia'] },
+      additionalSuperuserTeams: { shop: ['bi'] },
+    }
+    const team = { apiVersion: 'acid.zalan.do/v1', kind: 'PostgresTeam', metadata: { name: 'more' }, spec }
+    await kubectl(place.lab.api, ['apply', '-f', '-'], JSON.stringify(team))
+    await rolesAre('ann bob dan:superuser eve tia')
+    await conditionIs(/^True/)
+  },
+)
 
-story('while the Teams API answers nonsense no role is renamed, and the status says so', async () => {
-  outage = '<html>maintenance</html>'
-  teams['shop'] = ['ann']
-  await kubectl(place.lab.api, ['delete', 'pgteam', 'more'])
-  await conditionIs(/^False no team role is removed or renamed: Teams API, team shop: expected JSON.*maintenance/)
-  assert.equal(await shop.ask('shop-0', ROLES), 'ann bob dan:superuser eve tia')
-  const { status } = await shop.read()
-  assert.match(`${status?.PostgresClusterStatus} ${status?.reason}`, /^Running .*Teams API/)
-})
+story(
+  'while the Teams API returns invalid JSON, no team role is removed or renamed, and the status reports the error',
+  async () => {
+    outage = '<html>maintenance</html>'
+    teams['shop'] = ['ann']
+    await kubectl(place.lab.api, ['delete', 'pgteam', 'more'])
+    await conditionIs(/^False no team role is removed or renamed: Teams API, team shop: expected JSON.*maintenance/)
+    assert.equal(await shop.ask('shop-0', ROLES), 'ann bob dan:superuser eve tia')
+    const { status } = await shop.read()
+    assert.match(`${status?.PostgresClusterStatus} ${status?.reason}`, /^Running .*Teams API/)
+  },
+)
 
 story(
   "a former team member's role is renamed and cannot log in; a member who returns gets the same role back",

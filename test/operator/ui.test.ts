@@ -10,7 +10,7 @@ const LIMIT_MS = 240_000
 useKubernetes()
 
 story(
-  'kubectl matriarch ui lists clusters, creates the manifest that it shows, and follows the new cluster',
+  '"kubectl matriarch ui" lists the clusters, creates a cluster from the manifest that its form shows, and shows the progress of that cluster until it runs',
   async () => {
     const executablePath = spawnSync('which', ['chromium'], { encoding: 'utf8' }).stdout.trim()
     assert.notEqual(executablePath, '', 'this test needs chromium')

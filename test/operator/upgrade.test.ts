@@ -16,7 +16,7 @@ import {
   WITH_BACKUPS,
 } from './site.ts'
 
-// The upgrade goes to this machine's version, which its pgBackRest supports too.
+// The tests upgrade from PostgreSQL 13 to the version that is installed on this machine, because the installed pgBackRest supports that version.
 const older = '13'
 const newer = postgresBin().split('/').at(-2) ?? ''
 const installed = postgresOf(older)
@@ -34,20 +34,23 @@ const setVersion = (version: string): Promise<string> =>
     postgresql: { version },
   })
 
-story('helm installs an operator that has rights in one namespace, and it makes a cluster there', async () => {
-  await run(
-    "helm install ours examples/operator/chart -n system --create-namespace --set image=lab --set 'watchedNamespaces={default}' --wait",
-  )
-  await assert.rejects(run('kubectl get secrets -n kube-system --as system:serviceaccount:system:ours'), /forbidden/)
-  await setVersion(older)
-  await ask(
-    await running('orders'),
-    "CREATE TABLE notes AS SELECT 'a'::text AS word; CREATE TABLE obstacle (f regproc)",
-  )
-  await run('kubectl matriarch backup orders --name older')
-})
+story(
+  'helm installs an operator whose rights are limited to one namespace, and that operator creates a cluster there',
+  async () => {
+    await run(
+      "helm install ours examples/operator/chart -n system --create-namespace --set image=lab --set 'watchedNamespaces={default}' --wait",
+    )
+    await assert.rejects(run('kubectl get secrets -n kube-system --as system:serviceaccount:system:ours'), /forbidden/)
+    await setVersion(older)
+    await ask(
+      await running('orders'),
+      "CREATE TABLE notes AS SELECT 'a'::text AS word; CREATE TABLE obstacle (f regproc)",
+    )
+    await run('kubectl matriarch backup orders --name older')
+  },
+)
 
-story('an upgrade that pg_upgrade refuses is aborted, and the primary has not stopped', async () => {
+story('a major upgrade that fails the checks of pg_upgrade is aborted without stopping the primary', async () => {
   const since = 'SELECT pg_postmaster_start_time()'
   const started = await ask(await running('orders'), since)
   await setVersion(newer)
@@ -62,7 +65,7 @@ story('an upgrade that pg_upgrade refuses is aborted, and the primary has not st
 })
 
 story(
-  "a second attempt brings the new version with statistics; a rollback survives a pod deletion and needs the user's consent",
+  "a retried major upgrade succeeds and has planner statistics; a rollback needs the user's consent, and works even after the pod with the old data was deleted",
   async () => {
     await agree(/To upgrade now/)
     const cluster = await statusSays('orders', 'reason', /To finish/)
@@ -79,21 +82,27 @@ story(
   },
 )
 
-story('an upgrade that is finished has all members on the new version, and cannot be rolled back', async () => {
-  await setVersion(newer)
-  await agree(/went back.*To upgrade now/)
-  await agree(/To finish/)
-  await running('orders')
-  for (const pod of PODS) await answers(pod, STATE, `${newer}|a`)
-  await assert.rejects(setVersion(older), /cannot go back/)
-  await run('kubectl matriarch backup orders')
-})
+story(
+  'after the user has finished a major upgrade, all members run the new version, and the old version is rejected in the manifest',
+  async () => {
+    await setVersion(newer)
+    await agree(/went back.*To upgrade now/)
+    await agree(/To finish/)
+    await running('orders')
+    for (const pod of PODS) await answers(pod, STATE, `${newer}|a`)
+    await assert.rejects(setVersion(older), /cannot go back/)
+    await run('kubectl matriarch backup orders')
+  },
+)
 
-story('a Backup from before the upgrade is cloned with its own version', async () => {
-  await run('kubectl delete pg orders --wait=false')
-  const clone = { clone: { backup: 'older' }, additionalVolumes: WITH_BACKUPS.additionalVolumes }
-  await applyCluster('copy', clone)
-  await statusSays('copy', 'reason', new RegExp(`^spec.postgresql.version is ${newer}: expected ${older}`))
-  await applyCluster('copy', { ...clone, postgresql: { version: older } })
-  assert.equal(await ask(await running('copy'), STATE), `${older}|a`)
-})
+story(
+  'cloning a Backup from before the upgrade is refused with the new PostgreSQL version, and succeeds with the old one',
+  async () => {
+    await run('kubectl delete pg orders --wait=false')
+    const clone = { clone: { backup: 'older' }, additionalVolumes: WITH_BACKUPS.additionalVolumes }
+    await applyCluster('copy', clone)
+    await statusSays('copy', 'reason', new RegExp(`^spec.postgresql.version is ${newer}: expected ${older}`))
+    await applyCluster('copy', { ...clone, postgresql: { version: older } })
+    assert.equal(await ask(await running('copy'), STATE), `${older}|a`)
+  },
+)

@@ -14,7 +14,7 @@ useOperator({
   },
 })
 
-behaviour('a WAL volume that is too small for the WAL is refused, and no pod is replaced', async () => {
+behaviour('adding a WAL volume that is too small for the existing WAL is refused, and no pod is replaced', async () => {
   shop = await create('shop', { numberOfInstances: 2 })
   const leader = await shop.settled()
   for (let segment = 0; segment < 3; segment += 1)
@@ -27,7 +27,7 @@ behaviour('a WAL volume that is too small for the WAL is refused, and no pod is 
 })
 
 behaviour(
-  'with maxSize the WAL volume begins large enough, each member moves its WAL, and Kubernetes has no warning',
+  'if a WAL volume that is too small has a maxSize, it is created large enough, each member moves its WAL there, and the StatefulSet gets no warning event',
   async () => {
     const old = await uids(shop)
     await shop.change({ walVolume: { maxSize: '1Gi' } })

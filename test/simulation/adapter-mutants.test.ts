@@ -3,24 +3,27 @@ import { test } from 'node:test'
 import { type Edit, importMutated } from './mutated.ts'
 import * as Run from './run.ts'
 
-/** Every seed runs the drills that reach the mutated code, so a short search is enough even if a code change alters the order of simulated events. */
+/**
+ * How many seeds are tried. Every seed runs the scripted faults that reach the mutated code, so a few seeds are enough, even if a code change alters
+ * the order of simulated events.
+ */
 const SEEDS = 80
 const HANDS_OFF = 'src/postgres/core/hands-off.js'
 const CUT_SHORT = /the restore on \w+ ends without \d+ bytes/
 
 const MUTANTS: readonly (readonly [name: string, consequence: RegExp, Edit])[] = [
   [
-    'half-rewound data are not refused',
+    'PostgreSQL may be started on a half-rewound data directory',
     /starts on half-rewound data/,
     ['src/postgres/core/start-verdict.js', "rewind === 'untouched'", 'true'],
   ],
   [
-    'a paused agent writes all configuration files',
+    'an agent in maintenance mode rewrites all configuration files, including postgresql.auto.conf',
     CUT_SHORT,
     [HANDS_OFF, "reason === 'takeover'", "reason === 'takeover' || facts.isPaused"],
   ],
   [
-    'the agent does not recognize a restore by hand',
+    'the agent does not recognize a restore that a DBA has started by hand',
     /the restore on|the DBA's server/,
     [HANDS_OFF, "signal === 'recovery'", 'false'],
   ],

@@ -14,33 +14,42 @@ const STRICT_ONLY: Edit = [NAMES, 'Strict || hasOtherStandbys', 'Strict']
 const NO_PATIENCE: Edit = ['src/ha/sync/step.js', 'isPatient && needs', 'isStrict && needs']
 const NO_RELEASE: Edit = [NAMES, 'return !seen.inRecovery &&', 'return false &&']
 
-/** The search begins at `firstSeed` only to save time. It goes on to later seeds if a code change has altered the order of simulated events. */
+/**
+ * Each mutant is a bug that the simulator must find. The search begins at `firstSeed` only to save time, and goes on to later seeds if a code change
+ * has altered the order of simulated events.
+ */
 const MUTANTS: readonly (readonly [name: string, firstSeed: number, isStrict: boolean, Invariant, readonly Edit[]])[] =
   [
     [
-      'synchronous_standby_names counts as enforced as soon as the server shows it',
+      'the agent assumes that commits wait for synchronous_standby_names as soon as the server shows the setting',
       63,
       false,
       'no acknowledged row lost',
       [NO_PROOF, STRICT_ONLY],
     ],
     [
-      'a standby is promoted in strict mode without a placeholder, and without proof that commits wait',
+      'a standby is promoted in strict mode without a placeholder in synchronous_standby_names, and the agent does not verify that commits wait',
       40,
       true,
       'no acknowledged row lost',
       [NO_PROOF, NO_PLACEHOLDER],
     ],
-    ['a standby in strict mode has no placeholder', 5, true, 'no wait for a checkpoint', [NO_PLACEHOLDER]],
     [
-      'only strict mode makes commits wait from the promotion on, as in 5.3',
+      'a standby in strict mode has no placeholder in synchronous_standby_names',
+      5,
+      true,
+      'no wait for a checkpoint',
+      [NO_PLACEHOLDER],
+    ],
+    [
+      'a newly promoted primary makes its first commits wait for a standby only in strict mode, as in release 5.3',
       14,
       false,
       'a second copy',
       [STRICT_ONLY, NO_PATIENCE],
     ],
     [
-      'only the checkpointer releases commits, as in 5.3',
+      'waiting commits stay blocked until the checkpointer has reloaded an empty synchronous_standby_names, as in release 5.3',
       3,
       false,
       'no commit held',
@@ -48,7 +57,10 @@ const MUTANTS: readonly (readonly [name: string, firstSeed: number, isStrict: bo
     ],
   ]
 
-/** Violations of these invariants are ignored unless they are looked for: they would end a run before its mutant has done the expected harm. */
+/**
+ * A mutant may break these invariants first, which would end the run before the expected violation. So each is checked only for the mutant that is
+ * expected to break it.
+ */
 const EARLY: readonly Invariant[] = ['a second copy', 'no wait for a checkpoint']
 
 function request(seed: number): Run.RunRequest {

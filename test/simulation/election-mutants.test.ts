@@ -3,13 +3,16 @@ import { test } from 'node:test'
 import { type Edit, importMutated } from './mutated.ts'
 import * as Run from './run.ts'
 
-/** How many seeds are tried. A change of the simulator can alter which seed finds a mutant, so the search begins at the last known one and goes on. */
+/**
+ * How many seeds are tried for each mutant. The search begins at `firstSeed`, which found the mutant last time, and goes on because a change of the
+ * simulator can alter which seed finds it.
+ */
 const SEEDS = 400
 
-/** Each mutant removes one safeguard. Random faults have to find the consequence, without a scenario. */
+/** Each mutant removes one safeguard of the election. A run with random faults, not a scripted scenario, must then break the named invariant. */
 const MUTANTS: readonly (readonly [name: string, firstSeed: number, invariant: RegExp, Edit])[] = [
   [
-    'a replay position counts as the end of WAL',
+    'a standby reports its received or replayed LSN as the end of its WAL, although it may have more WAL on disk',
     354,
     /no acknowledged row lost/,
     [
@@ -19,13 +22,13 @@ const MUTANTS: readonly (readonly [name: string, firstSeed: number, invariant: R
     ],
   ],
   [
-    'a vote promises nothing',
+    'the winner of a quorum election is promoted without checking its voters again',
     45,
     /no acknowledged row lost/,
     ['src/ha/leadership/promises.js', "wonBy === 'order'", 'true'],
   ],
   [
-    'a member that catches up from another replica asks for a slot there',
+    'a member that catches up from another replica asks for a replication slot that this replica lacks',
     52,
     /fails over/,
     ['src/ha/upstream.js', 'withoutSlot: true', ''],

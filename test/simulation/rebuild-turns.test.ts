@@ -10,7 +10,7 @@ const REPLICAS = 3
 /** The member keys of the replicas after each write to the DCS. */
 type Revisions = (readonly string[])[]
 
-/** The real HA cycle of a replica whose WAL is gone. */
+/** Runs the real HA cycle for a replica that needs a new copy, because the primary has removed the WAL that it lacks. */
 class Replica {
   readonly scene = new Scene().leader('b').config({ rebuild_replicas: true })
   readonly #index: number
@@ -44,12 +44,13 @@ class Replica {
     return this.scene.did('clone') && !this.scene.server.streams
   }
 
-  /** Runs a cycle on a random revision that is not older than the last one that this replica saw. */
+  /** Runs a cycle on a random revision of the DCS, which may be stale but is not older than the last revision that this replica saw. */
   async cycle(rng: Rng, pauseMs: number): Promise<void> {
     const { scene } = this
     this.#seen = rng.int(this.#seen, this.#revisions.length - 1)
     for (const [index, text] of this.#revisions[this.#seen]?.entries() ?? []) {
-      // Each simulated replica calls itself `a`, so the others get names that sort before or after `a` in the right order.
+      // In its own `Scene` every replica is named `a`. The other replicas get names that sort before or after `a`, so that all replicas agree on the
+      // order.
       scene.keys.set(`members/${index === this.#index ? 'a' : index < this.#index ? index : `z${index}`}`, text)
     }
     await scene.cycle()
@@ -59,7 +60,7 @@ class Replica {
   }
 }
 
-test('with lagging views, no two replicas are rebuilt at once, and each one is rebuilt', async () => {
+test('when three replicas need a rebuild and read stale views of the DCS, no two are rebuilt at once, and each is rebuilt in the end', async () => {
   for (let seed = 1; seed <= 200; seed++) {
     const rng = new Rng(String(seed))
     const revisions: Revisions = [Array.from({ length: REPLICAS }, () => '{}')]

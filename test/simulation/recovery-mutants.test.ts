@@ -8,20 +8,25 @@ import * as Run from './run.ts'
 const SEEDS = 3000
 
 /**
- * Each mutant removes one way to recover. The search begins at `firstSeed` only to save time, and goes on if a code change has altered the
- * order of simulated events.
+ * Each mutant breaks one mechanism by which a cluster recovers from faults. The search begins at `firstSeed` only to save time, and goes on to later
+ * seeds if a code change has altered the order of simulated events.
  */
 const MUTANTS: readonly (readonly [name: string, firstSeed: number, Edit])[] = [
-  // The real agent decides this in its PostgreSQL adapter, which the simulator replaces, so the mutant is in the simulated adapter.
+  // The real agent changes a starting standby's upstream in its PostgreSQL adapter. The simulator replaces that adapter, so this mutant edits the
+  // simulated one.
   ['a starting standby keeps its old upstream', 12, ['test/simulation/pg/adapter.js', '!isStartingStandby', 'true']],
-  ['abandoned WAL counts as lag', 272, ['src/ha/leadership/own-position.js', 'end < lastLsn', 'false']],
   [
-    'a member with abandoned WAL gives no vote',
+    'WAL that a failover has abandoned still counts toward the lag of the members',
+    272,
+    ['src/ha/leadership/own-position.js', 'end < lastLsn', 'false'],
+  ],
+  [
+    'a member whose extra WAL was abandoned in a failover does not vote for a member on the newer timeline',
     60,
     ['src/ha/leadership/comparison.js', 'replayed.lsn > own.lsn', 'false'],
   ],
   [
-    'the winner never waits for the old primary',
+    "the winner of a quorum election never waits for the old primary's vote",
     306,
     ['src/ha/leadership/promises.js', '!needsOldPrimary(answers)', 'true'],
   ],
@@ -39,7 +44,9 @@ function request(seed: number): Run.RunRequest {
   }
 }
 
-/** Only in such a cluster does an election depend on one vote. */
+/**
+ * Whether the seed draws three members in quorum mode with the default `synchronous_node_count`. Only there does an election depend on a single vote.
+ */
 function isQuorumOfThree(asked: Run.RunRequest): boolean {
   const { members, dynamicConfig } = swarm(new Rng(`swarm/${asked.seed}`), asked.seed, asked).options
   return (

@@ -21,7 +21,7 @@ test('the same seed gives the same history, down to the last line of the log', a
   assert.notDeepEqual(one.trace, other.trace)
 })
 
-test('a fault that is left out does not happen, and the next fault stays the same', async () => {
+test('when the first fault of a seed is left out, the run begins with the second fault, unchanged', async () => {
   const all = await runSeed({ ...REQUEST, seed: 'left out' })
   const [first, second] = all.faults
   assert.ok(first && second)

@@ -19,7 +19,7 @@ const writer = (number: number): PgServer =>
     files: { position: { branch: branch(number) } },
   }) as PgServer
 
-test('of two primaries, the one on the older timeline may lose commits only while the scenario allows two writers (seed 35050979)', () => {
+test('the simulator excuses lost commits of a primary only if another primary runs on a newer timeline and the scenario allows two primaries (seed 35050979)', () => {
   const scheduler = new Scheduler()
   const violations = new Violations(scheduler, new Set())
   const exemptions = new Exemptions(scheduler)
@@ -34,7 +34,7 @@ test('of two primaries, the one on the older timeline may lose commits only whil
   assert.equal(checks.isOutrun(branch(10)), false, 'two writers are a violation themselves')
 })
 
-test('changes of the leader, sync and config keys count as waking every member, and those of status and member keys do not (seed 35054675)', () => {
+test('the simulator counts changes of the leader, sync and config keys as events that wake every agent, but not changes of the status and member keys (seed 35054675)', () => {
   const scheduler = new Scheduler()
   const tree = new StoreTree(scheduler)
   const changes = new WakingChanges(tree, scheduler)

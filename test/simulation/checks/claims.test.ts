@@ -14,7 +14,7 @@ const TRACE_LINES = process.env['CLAIMS_TRACE'] ? 2000 : 0
 
 useLightAbortSignals()
 
-test('status and why say nothing false, and their advice ends every incident without a needless loss', async (t) => {
+test('in simulated incidents, "status" and "why" say nothing false, and following their advice ends each incident without an avoidable loss of commits', async (t) => {
   const counts = new Map<string, number>()
   const failures: string[] = []
   const reports: string[] = []
@@ -32,7 +32,7 @@ test('status and why say nothing false, and their advice ends every incident wit
       .map((word) => `${counts.get(word)} ${word}`)
       .join(', '),
   )
-  // A message is printed whole, whereas a comparison of texts is cut.
+  // `assert.fail` prints its whole message, whereas `assert.equal` would truncate the reports.
   if (failures.length > 0)
     assert.fail([`${failures.length} of ${STATES} seeds fail:\n${failures.join('\n')}`, ...reports].join('\n\n'))
   const expected = [
@@ -60,20 +60,25 @@ function withWays(change: (ways: readonly Way[]) => readonly Way[]): (first: Pro
  */
 const MUTANTS: readonly (readonly [name: string, firstSeed: number, fault: RegExp, (first: Problem) => Problem])[] = [
   [
-    'names the remedy that loses commits first',
+    'lists a remedy that loses commits before a safe one',
     11,
     /^dba: .* lost that a returning host had/,
     withWays((ways) => ways.toReversed()),
   ],
   [
-    'halves the size of a loss',
+    'reports only half of the WAL that a remedy loses',
     0,
     /^dba: more is lost than the screen said/,
     withWays((ways) =>
       ways.map((way) => (way.loses?.bytes ? { ...way, loses: { ...way.loses, bytes: way.loses.bytes / 2 } } : way)),
     ),
   ],
-  ['has no remedy for a host that is gone', 0, /^dba: the incident does not end/, withWays((ways) => ways.slice(0, 1))],
+  [
+    'offers no remedy for a host that never returns',
+    0,
+    /^dba: the incident does not end/,
+    withWays((ways) => ways.slice(0, 1)),
+  ],
 ]
 
 for (const [name, firstSeed, fault, misread] of MUTANTS)

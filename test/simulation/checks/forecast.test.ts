@@ -1,7 +1,7 @@
 /**
- * Compares the forecast of `status` with what a loss then does: who leads, whether writes go on, and how much is lost.
- * `FORECAST_STATES=2000` samples more states, from number `FORECAST_FROM` on. The simulated DCS has no voters, so the test stops it
- * while the agents that would be its majority do not run.
+ * Compares the forecast of `status` with what really happens when a host is lost: which member leads, whether writes go on, and how much WAL is lost.
+ * `FORECAST_STATES=2000` samples more cluster states, from number `FORECAST_FROM` on.
+ * The simulated DCS is a single node. To imitate the embedded Raft, the test stops it whenever no majority of the Raft voters is running.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -30,7 +30,10 @@ const TAGS = [
   { replicatefrom: 'b' },
 ]
 
-/** Faults that an agent can observe. One that shows only in a promotion, such as a failing script, cannot be forecast. */
+/**
+ * The faults of hosts that an agent can observe. Faults that show only during a promotion, such as a failing pre_promote script, are left out because
+ * they cannot be forecast.
+ */
 const OF_HOSTS: readonly FaultKind[] = [
   'agent killed',
   'agent frozen',
@@ -47,7 +50,10 @@ const OF_HOSTS: readonly FaultKind[] = [
   'reinitialize',
   'paused',
 ]
-/** These faults need an external DCS, because the simulated Raft has no network. They begin early enough for the HA loop to notice them. */
+/**
+ * These faults are used only with an external DCS, because the imitated Raft has no network. They last at least `NOTICED_MS` before the forecast, so
+ * that the agents notice them.
+ */
 const OF_NETWORK: readonly FaultKind[] = ['member isolated', 'member without store', 'store hangs']
 const NOTICED_MS = 9000
 
@@ -56,9 +62,12 @@ type Moment = 'settled' | 'during a fault' | 'after a fault'
 interface Sample {
   readonly moment: Moment
   readonly told: Forecast
-  /** No WAL moved between the forecast and the loss, so only a leader that the forecast named counts as right. */
+  /**
+   * No server's WAL advanced between the forecast and the loss. The new leader must then be one that the forecast named, not just any member that
+   * could take over.
+   */
   readonly isStill: boolean
-  /** `null`: the forecast was right, or unknown. */
+  /** A description of the forecast's mistake. `null`: the forecast was right, or said "unknown". */
   readonly wrong: string | null
 }
 
@@ -120,8 +129,8 @@ function mistakes(
 }
 
 /**
- * Takes the forecast, crashes one host, and compares the two outcomes.
- * @returns `null` if no agent ran that could have given a forecast
+ * Takes the forecast of `status`, crashes one host, and compares the forecast with what happens.
+ * @returns `null` if no agent was running that could give a forecast
  */
 async function loseOneHost(seed: string): Promise<Sample | null> {
   const rng = new Rng(seed)
@@ -174,7 +183,7 @@ async function loseOneHost(seed: string): Promise<Sample | null> {
   return sample
 }
 
-test('the forecast for the loss of a member or a witness is what then happens, or unknown', async (t) => {
+test('the forecast of "status" for the loss of a member or a witness either matches what happens after that loss, or says "unknown"', async (t) => {
   const samples: Sample[] = []
   for (let state = FROM; state < FROM + STATES; state += 1) {
     const sample = await loseOneHost(`forecast/${state}`)
@@ -201,15 +210,15 @@ test('the forecast for the loss of a member or a witness is what then happens, o
 for (const [state, story] of [
   [5482, 'a frozen former primary stays frozen while its successor is lost'],
   [5504, 'a standby that has just rejoined still reports its old timeline'],
-  [5846, 'the leader has released a standby after it read the sync key'],
-  [5953, 'the agent of a needed voter is stopping'],
-  [720515, 'a member has started since the view was read'],
+  [5846, 'the leader has dropped a synchronous standby since it last read the sync key'],
+  [5953, 'the agent of a voter that an election needs is stopping'],
+  [720515, 'a member has started since the DCS was last read'],
   [730057, 'a member that has just returned is not in the failsafe key yet'],
   [730169, 'the agent of the leader is shutting down and still answers'],
-  [821088, 'the agent of a voter is shutting down, so that no voter is spare'],
+  [821088, 'the agent of a voter is shutting down, so that no further voter can be spared'],
   [831480, 'the former leader returns while its successor is being promoted'],
 ] as const)
-  test(`the forecast is not wrong when ${story}`, async () => {
+  test(`the forecast for the loss of a host is not wrong when ${story}`, async () => {
     const sample = await loseOneHost(`forecast/${state}`)
     assert.equal(sample?.wrong, null)
   })

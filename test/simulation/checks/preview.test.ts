@@ -12,7 +12,7 @@ import type { Host } from '../world/host.ts'
 const SEEDS = Number(process.env['SEEDS'] ?? 40)
 const TAGS = [{}, {}, {}, {}, { nofailover: true }, { nosync: true }, { failover_priority: 2 }]
 
-/** The members that the status from the host `teller` shows as able to take over. */
+/** The members that `status`, asked on the host `teller`, shows as able to take over from `leader`. */
 async function shownAsAble(stage: Stage, teller: Host, leader: Host): Promise<readonly string[]> {
   assert.ok(teller.agent)
   const { memory, peers, clock } = teller.agent.ha
@@ -59,7 +59,7 @@ async function loseLeader(mode: boolean | 'quorum', seed: string) {
 }
 
 for (const mode of [false, true, 'quorum'] as const)
-  test(`synchronous_mode ${mode}: status showed the actual successor as able to take over, and showed no member as able if none took over`, async (t) => {
+  test(`synchronous_mode ${mode}: after the leader is lost, "status" shows the eventual successor as able to take over, and shows no member as able if none takes over`, async (t) => {
     const outcomes = []
     for (let seed = 0; seed < SEEDS; seed += 1) outcomes.push(await loseLeader(mode, `preview/${mode}/${seed}`))
     const wrong = outcomes.filter(({ able, successor }) =>

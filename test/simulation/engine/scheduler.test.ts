@@ -18,7 +18,7 @@ test('events run in the order of their times, and in the order in which they wer
   assert.deepEqual(seen, ['a', 'b', 'c'])
 })
 
-test('before the next event every promise has run to its end, however long the chain', async () => {
+test('a chain of promises, however long, runs to its end before the next event', async () => {
   const scheduler = new Scheduler()
   const process = new Process(scheduler, { wakesCode: true })
   const seen: string[] = []
@@ -33,7 +33,7 @@ test('before the next event every promise has run to its end, however long the c
   assert.deepEqual(seen, ['end of the chain', 'next event'])
 })
 
-test('a frozen process gets everything when it thaws, a killed one nothing', async () => {
+test('a frozen process gets its pending timers and messages when it thaws, and a killed process gets none', async () => {
   const scheduler = new Scheduler()
   const process = new Process(scheduler, { wakesCode: false })
   let seen: readonly string[] = []
@@ -54,7 +54,7 @@ test('a frozen process gets everything when it thaws, a killed one nothing', asy
   assert.deepEqual(seen, ['timer', 'answer'])
 })
 
-test('a process that is frozen for two reasons goes on when both are over', async () => {
+test('a process that was frozen twice runs again only after it was thawed twice', async () => {
   const scheduler = new Scheduler()
   const process = new Process(scheduler, { wakesCode: false })
   process.freeze()

@@ -11,7 +11,10 @@ interface Crash extends Omit<Incident, 'play'> {
   readonly before?: (stage: Stage) => void
 }
 
-/** This virtual time covers the race, a promotion of 200 ms, and the time for which the agent first waits for a short crash recovery. */
+/**
+ * The simulated time that a failover may take. It covers the agent's initial wait for a quick crash recovery, the election, and a promotion of 200
+ * ms.
+ */
 const FAILOVER_MS = 1000
 
 async function assertAfterCrash(outcome: 'fails over' | 'recovers', crash: Crash): Promise<void> {
@@ -36,7 +39,7 @@ async function assertAfterCrash(outcome: 'fails over' | 'recovers', crash: Crash
   assert.deepEqual(violations, [])
 }
 
-test('a crashed primary with much WAL fails over within 1 s, in synchronous and quorum mode', async () => {
+test('a crashed primary with 100 MB of WAL to replay fails over within 1 s, in synchronous and quorum mode', async () => {
   for (const mode of [true, 'quorum'])
     for (const members of [
       ['a', 'b'],
@@ -46,7 +49,7 @@ test('a crashed primary with much WAL fails over within 1 s, in synchronous and 
   await assertAfterCrash('fails over', { config: { synchronous_mode_strict: true } })
 })
 
-test('a crashed primary with little WAL fails over within 1 s if its recovery is slow after all', () =>
+test('a crashed primary with only 1 MB of WAL to replay fails over within 1 s if its crash recovery turns out to be slow', () =>
   assertAfterCrash('fails over', { walMb: 1 }))
 
 test('if each new primary crashes too, a crash causes a failover at most once in 10 minutes', async () => {
@@ -70,7 +73,7 @@ test('if each new primary crashes too, a crash causes a failover at most once in
   assert.deepEqual(violations, [])
 })
 
-/** A third replica that only exists as a member key. */
+/** Returns a step that adds the member key of a third replica, with this `data`. No simulated host stands behind that key. */
 const withMember =
   (data: object) =>
   ({ world, leader }: Stage): void => {
@@ -94,4 +97,5 @@ const RECOVERS: Readonly<Record<string, Crash>> = {
 }
 
 for (const [name, crash] of Object.entries(RECOVERS))
-  test(`a crashed primary ${name} recovers in place`, () => assertAfterCrash('recovers', crash))
+  test(`a crashed primary ${name} goes through crash recovery and stays the primary`, () =>
+    assertAfterCrash('recovers', crash))

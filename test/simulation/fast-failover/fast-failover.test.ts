@@ -15,7 +15,7 @@ async function assertClean(incident: Incident, seed?: string): Promise<void> {
   if (violation !== undefined) assert.fail(`${seed ?? ''} ${violation}`)
 }
 
-/** This virtual time covers the timeout, the race and the promotion. */
+/** The simulated time that a failover may take. It covers `fast_failover_timeout`, the election and the promotion. */
 const FAILOVER_MS = 3000
 
 function replaced(stage: Stage, old: Host, limitMs = FAILOVER_MS): Promise<void> {
@@ -24,7 +24,7 @@ function replaced(stage: Stage, old: Host, limitMs = FAILOVER_MS): Promise<void>
 }
 
 for (const [name, style] of Object.entries(REAL_STORES)) {
-  test(`${name}: a lost host is replaced within 3 s, in every replication mode, with two members and more`, async () => {
+  test(`${name}: a primary whose host crashes is replaced within 3 s, in every replication mode, with two and with four members`, async () => {
     for (const mode of [false, true, 'quorum'])
       for (const members of [
         ['a', 'b'],
@@ -45,7 +45,7 @@ for (const [name, style] of Object.entries(REAL_STORES)) {
 }
 
 for (const [name, style] of Object.entries(REAL_STORES)) {
-  test(`${name}: a successor that is lost 0.3 s after it has begun to take writes is replaced within 5 s`, () =>
+  test(`${name}: a new primary whose host crashes 0.3 s after a failover is itself replaced within 5 s`, () =>
     assertClean({
       members: ['a', 'b', 'c', 'd', 'e'],
       config: { synchronous_mode: 'quorum' },
@@ -58,13 +58,13 @@ for (const [name, style] of Object.entries(REAL_STORES)) {
         await stage.run(300)
         const second = stage.leader
         crashHost(stage.world, second)
-        // This election also waits for the answer of the first host.
+        // The second failover takes longer, because its election also waits for an answer from the first lost host.
         await replaced(stage, second, 5000)
       },
     }))
 }
 
-test('a former leader whose member key still shows a primary becomes a voter, and the set of voters then stays the same', () =>
+test('a returning former leader becomes a voter although its member key still shows a primary, and the number of voters then stays the same', () =>
   assertClean({
     async play(stage) {
       const { world, leader: old } = stage
@@ -108,7 +108,7 @@ for (const [name, lose] of Object.entries(LOSSES)) {
   })
 }
 
-test('a primary that is lost soon after it has led in failsafe mode is replaced within 3 s', async () => {
+test('a primary whose host crashes 1 s after a DCS outage, which it survived in failsafe mode, is replaced within 3 s', async () => {
   await assertClean({
     config: { failsafe_mode: true },
     async play(stage) {
@@ -126,7 +126,7 @@ test('a primary that is lost soon after it has led in failsafe mode is replaced 
   })
 })
 
-test('a primary that loses the DCS again and again in failsafe mode stays the only one', async () => {
+test('a primary in failsafe mode that loses the DCS again and again stays the leader, and no second primary appears', async () => {
   for (const seed of ['1', '2', '3']) {
     const rng = new Rng(seed)
     const play: Incident['play'] = async (stage) => {
@@ -155,7 +155,7 @@ const HARMLESS: Readonly<Record<string, (stage: Stage) => Promise<unknown>>> = {
   'a restart of all voters': async (stage) => stage.standbys.forEach((host) => restartAgent(stage, host)),
   "a quick restart of the primary's agent": async (stage) => restartAgent(stage, stage.leader),
   'a deleted leader key': async ({ world }) => world.store.tree.delete(KEYS.leader, null),
-  'a DCS snapshot from before a disarm that the voters missed': async (stage) => {
+  'restoring a DCS snapshot from before a disarm that the voters never heard of': async (stage) => {
     const { tree } = stage.world.store
     const snapshot = new Map(tree.keys)
     const heal = cutFrom(stage, stage.leader, replicaNames(stage))
@@ -182,7 +182,7 @@ for (const [name, happen] of Object.entries(HARMLESS)) {
     }))
 }
 
-/** The steps of packaging/after-upgrade, and those of `systemctl stop`. */
+/** The two ways in which an agent leaves: a package upgrade (the steps of packaging/after-upgrade), and `systemctl stop`. */
 const LEAVINGS: Readonly<Record<string, (stage: Stage, host: Host) => void>> = {
   upgraded({ world }, { agent }) {
     agent?.fastFailover.expectReplacement()
@@ -192,7 +192,7 @@ const LEAVINGS: Readonly<Record<string, (stage: Stage, host: Host) => void>> = {
 }
 
 for (const [name, leave] of Object.entries(LEAVINGS)) {
-  test(`replicas that are ${name}, together or in turn, do not suspend a primary without a DCS`, async () => {
+  test(`a primary that cannot reach the DCS is not suspended when the agents of its replicas are ${name}, together or in turn`, async () => {
     for (const timeout of [1, 1.5, 10])
       for (const apartMs of [0, 20, 400, 2500])
         await assertClean(
@@ -201,7 +201,8 @@ for (const [name, leave] of Object.entries(LEAVINGS)) {
             async play(stage) {
               const { leader, standbys, world } = stage
               const { postmaster } = leader.server
-              // With the embedded Raft, the quorum is lost when the second replica leaves. Here the DCS is gone even earlier.
+              // With the embedded Raft, the DCS loses its quorum when the second replica leaves. The test is harsher: it cuts the primary off from
+              // the DCS just before that.
               let endOutage = (): void => {}
               for (const host of standbys) {
                 if (host === standbys.at(-1)) endOutage = cutFrom(stage, leader, [STORE])
@@ -220,7 +221,7 @@ for (const [name, leave] of Object.entries(LEAVINGS)) {
   })
 }
 
-test('a stopping replica waits for a primary that does not know the message "leaving"', () =>
+test('a primary that rejects the message "leaving" and cannot reach the DCS is not suspended when the agents of its replicas stop', () =>
   assertClean({
     async play(stage) {
       const { leader, standbys } = stage
@@ -232,7 +233,7 @@ test('a stopping replica waits for a primary that does not know the message "lea
     },
   }))
 
-test('a replica that withdrew as a voter for a package upgrade votes again if the upgrade does not come', () =>
+test('a replica that withdrew as a voter for a package upgrade becomes a voter again if its agent is not replaced after all', () =>
   assertClean({
     async play(stage) {
       stage.standbys[0]?.agent?.fastFailover.expectReplacement()
@@ -244,7 +245,7 @@ test('a replica that withdrew as a voter for a package upgrade votes again if th
 
 const EMBEDDED = { ...REAL_STORES.raft, isEmbedded: true, tellsAll: true, watchDelayMs: 5 }
 
-test('embedded Raft: a lost host is replaced within 3 s of the end of a slow election', async () => {
+test("embedded Raft: if Raft is slow to elect a leader after the primary's host crashes, a replica takes over within 3 s of that election's end", async () => {
   for (const electionMs of [7000, 14_000])
     await assertClean({
       config: { synchronous_mode: 'quorum' },
@@ -263,14 +264,15 @@ test('embedded Raft: a lost host is replaced within 3 s of the end of a slow ele
     })
 })
 
-test('embedded Raft: a primary that can only send is replaced within 3 s', () =>
+test('embedded Raft: a primary that can send to the DCS but receives nothing is replaced within 3 s, and stays fenced', () =>
   assertClean({
     config: { synchronous_mode: 'quorum' },
     options: { store: EMBEDDED },
     async play(stage) {
       await stage.run(20_000)
       const { leader: old, world } = stage
-      // Unanswered heartbeats occupy the connections to the voters, and TCP opens no new one. The connection to the DCS is idle.
+      // This imitates a fault that drops only incoming packets. The voters still get no heartbeats: unanswered ones occupy the open connections, and
+      // TCP cannot open new ones. The connection to the DCS is idle, so a request can still be sent on it.
       cutFrom(stage, old, replicaNames(stage))
       world.network.cut(STORE, old.name)
       await replaced(stage, old)
@@ -279,7 +281,7 @@ test('embedded Raft: a primary that can only send is replaced within 3 s', () =>
     },
   }))
 
-test('embedded Raft: a primary that hears the DCS but no voter is not suspended', () =>
+test('embedded Raft: a primary that reaches the DCS but none of its voters is not suspended', () =>
   assertClean({
     options: { store: EMBEDDED },
     async play(stage) {
@@ -289,7 +291,7 @@ test('embedded Raft: a primary that hears the DCS but no voter is not suspended'
     },
   }))
 
-test('a cycle that runs while the guard starts does not disarm the new peer lease', () =>
+test('an HA cycle that runs while the lease guard is starting does not disarm the new peer lease', () =>
   assertClean({
     async play(stage) {
       const { leader } = stage
@@ -307,7 +309,7 @@ test('a cycle that runs while the guard starts does not disarm the new peer leas
     },
   }))
 
-test('a guard that is slow to start neither suspends the primary nor keeps it from arming', () =>
+test('a lease guard that takes 3 s to start neither suspends the primary nor keeps fast failover from being armed', () =>
   assertClean({
     async play(stage) {
       const { leader } = stage
@@ -324,7 +326,7 @@ test('a guard that is slow to start neither suspends the primary nor keeps it fr
     },
   }))
 
-test('a false alarm only suspends the primary: it resumes if it disarms before the voters revoke its leader key', () =>
+test('a primary that loses its voters and the DCS for 3 s is suspended, and resumes without a restart if its leader key was not revoked', () =>
   assertClean({
     async play(stage) {
       const { leader, standbys, world } = stage
@@ -336,7 +338,7 @@ test('a false alarm only suspends the primary: it resumes if it disarms before t
     },
   }))
 
-test('a DCS snapshot from before the revocation of the leader key does not resume the old primary', () =>
+test('after a fast failover, restoring a DCS snapshot that has the old leader key does not resume the old primary', () =>
   assertClean({
     config: { synchronous_mode: true },
     async play(stage) {
@@ -353,7 +355,7 @@ test('a DCS snapshot from before the revocation of the leader key does not resum
     },
   }))
 
-test('a DCS snapshot does not resume an old primary that is still cut off from the replicas', () =>
+test('after a fast failover, restoring an older DCS snapshot does not resume the old primary while it is still cut off from the replicas', () =>
   assertClean({
     config: { synchronous_mode: true },
     async play(stage) {
@@ -372,7 +374,7 @@ test('a DCS snapshot does not resume an old primary that is still cut off from t
     },
   }))
 
-test('a primary that was suspended for long resumes as soon as it hears the replicas', () =>
+test('a primary that was suspended during an 8 s outage does not resume when only the DCS is back, but does once it reaches the replicas', () =>
   assertClean({
     async play(stage) {
       await stage.run(20_000)
@@ -387,7 +389,7 @@ test('a primary that was suspended for long resumes as soon as it hears the repl
     },
   }))
 
-test('kubernetes: a host that is lost right after a renewal is replaced within 3 s', () =>
+test('kubernetes: a primary whose host crashes right after it has renewed the leader key is replaced within 3 s', () =>
   assertClean({
     options: { store: { ...REAL_STORES.kubernetes, tellsAll: true, watchDelayMs: 5 } },
     async play(stage) {
@@ -419,7 +421,7 @@ test('a lost synchronous standby is replaced within 2.5 s', () =>
     },
   }))
 
-test('a silent standby that no other can replace blocks commits for at most 2.5 s, except in strict mode', async () => {
+test('an unreachable synchronous standby for which there is no replacement blocks commits for at most 2.5 s, except in strict mode', async () => {
   const clusters = [
     { members: ['a', 'b'], config: { synchronous_mode: true } },
     { members: ['a', 'b'], config: { synchronous_mode: 'quorum' } },
@@ -441,7 +443,7 @@ test('a silent standby that no other can replace blocks commits for at most 2.5 
   }
 })
 
-test('a synchronous standby that has only lost its agent stays synchronous', () =>
+test('a synchronous standby whose agent is frozen but whose PostgreSQL still streams stays in the sync key', () =>
   assertClean({
     members: ['a', 'b'],
     config: { synchronous_mode: true },
@@ -479,7 +481,7 @@ const OBSTACLES: Readonly<Record<string, (stage: Stage) => void>> = {
 }
 
 for (const [reason, arrange] of Object.entries(OBSTACLES)) {
-  test(`a leader that cannot arm says "${reason}" in its member key, and a failover waits for ttl`, () =>
+  test(`a leader that cannot arm fast failover says "${reason}" in its member key, and a failover waits for ttl`, () =>
     assertClean({
       members: ['a', 'b'],
       async play(stage) {
@@ -497,8 +499,8 @@ for (const [reason, arrange] of Object.entries(OBSTACLES)) {
 }
 
 /**
- * A partition is a mask of 12 bits, each of which cuts one direction of a link; the low 6 are the primary's links. MATRIARCH_PARTITIONS=all
- * runs all 4,096.
+ * Three members and the DCS have 6 links. A partition is a mask of 12 bits, each of which cuts one direction of a link; the low 6 bits are the
+ * primary's links. The test runs 96 masks, and MATRIARCH_PARTITIONS=all runs all 4,096.
  */
 test('partitions of three members and the DCS, including one-way cuts, leave one writer and lose no synchronous commit', async () => {
   const rng = new Rng('partitions')

@@ -7,10 +7,12 @@ import type { Stage } from '../scenario.ts'
 import { cutFrom, playArmed } from './incidents.ts'
 
 const MODES = [true, 'quorum'] as const
-/** This is virtual time, with a `loop_wait` of 10 s. */
+/** The longest outage that a hung disk may cause, in simulated time. It is shorter than the `loop_wait` of 10 s. */
 const OUTAGE_MS = 8000
 
-/** Runs `play` on an armed cluster. The simulator's own invariants report a lost commit and a second writer. */
+/**
+ * Runs `play` on a cluster in which fast failover is armed. The test fails if the simulator's invariants report a lost commit or a second primary.
+ */
 async function assertPlays(config: JsonObject, play: (stage: Stage) => Promise<void>): Promise<void> {
   const violations = await playArmed({
     config: { primary_stall_timeout: 5, ...config },
@@ -31,7 +33,7 @@ async function expectNoFailover(stage: Stage, during: () => Promise<void>): Prom
   stage.expect(stage.holder === name && server.postmaster === postmaster, `${name} stays the primary`)
 }
 
-test('writes are back within 8 s of a hung disk, wherever between two cycles it begins', async () => {
+test("a standby accepts writes within 8 s after the primary's disk hangs, at whichever point between two cycles the hang begins", async () => {
   for (const [i, delayMs] of [0, 2300, 4600, 6900, 9200].entries())
     await assertPlays({ synchronous_mode: MODES[i % 2] ?? true }, async (stage) => {
       await stage.run(delayMs)
@@ -42,7 +44,7 @@ test('writes are back within 8 s of a hung disk, wherever between two cycles it 
     })
 })
 
-test('no commit is lost if one standby lags when the disk hangs, and the other one is cut off', async () => {
+test("if the primary's disk hangs while one standby lags and the other is cut off, the failover waits for the cut-off standby and loses no commit", async () => {
   for (const mode of MODES)
     await assertPlays({ synchronous_mode: mode }, async (stage) => {
       const { leader, standbys } = stage
@@ -77,7 +79,7 @@ test('a disk that needs 4 s for each write causes no failover', () =>
     }),
   ))
 
-test('shared storage that comes back a second later for the primary causes no failover', async () => {
+test('if the shared storage of all members hangs, and recovers 1 s later for the primary than for the standbys, there is no failover', async () => {
   for (const hangMs of [5500, 6500, 15_000])
     await assertPlays({ synchronous_mode: 'quorum' }, (stage) =>
       expectNoFailover(stage, async () => {

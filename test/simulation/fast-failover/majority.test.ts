@@ -26,7 +26,7 @@ function replaced(stage: Stage, old: Host, limitMs: number): Promise<void> {
 }
 
 for (const crossSite of ['remote_only', 'any'])
-  test(`synchronous_cross_site ${crossSite}: a primary that falls silent with its site is replaced within 3 s`, () =>
+  test(`synchronous_cross_site ${crossSite}: a primary whose whole site is cut off is replaced within 3 s`, () =>
     assertClean({
       config: { ...QUORUM, synchronous_cross_site: crossSite },
       options: { sites: SITES, store },
@@ -55,7 +55,7 @@ test('the loss of two voters of four neither suspends nor replaces the primary',
     },
   }))
 
-test('a primary of an earlier release renews its peer lease with one voter, so revoking its leader key needs the consent of all voters', () =>
+test('if the primary runs an earlier release, which renews its peer lease with a single voter, three of four voters cannot revoke its leader key', () =>
   assertClean({
     async play(stage) {
       const { leader: old, standbys, world } = stage
@@ -74,13 +74,16 @@ test('a primary of an earlier release renews its peer lease with one voter, so r
     },
   }))
 
-/** There are 2^30 possible partitions, so these are samples. MATRIARCH_PARTITIONS=all samples 2,000 pairs for each cluster. */
+/**
+ * Five members and the DCS have 2^30 possible partitions, so the test draws samples. MATRIARCH_PARTITIONS=all draws 2,000 pairs of partitions for
+ * each cluster.
+ */
 for (const [title, members, witness, samples] of [
   ['five members', FIVE, false, 16],
   ['four members, a witness', FIVE.slice(0, 4), true, 8],
   ['two members, a witness', FIVE.slice(0, 2), true, 8],
 ] as const)
-  test(`two partitions of ${title} and the DCS in a row, with a change of voters: one writer, no commit lost`, async () => {
+  test(`${title} and the DCS: two random partitions in a row, with random restarts of voters, cause no second primary and lose no commit`, async () => {
     for (let seed = 0; seed < (process.env['MATRIARCH_PARTITIONS'] === 'all' ? 2000 : samples); seed++) {
       const rng = new Rng(`${witness ? title : 'five'} ${seed}`)
       const chance = (share: number): boolean => rng.between(0, 1) < share
@@ -92,7 +95,7 @@ for (const [title, members, witness, samples] of [
         const cut = links.filter(([from, to]) => (side.has(from) !== side.has(to)) !== chance(noise))
         const ends = cut.map(([from, to]) => stage.world.network.cut(from, to))
         await stage.run(rng.between(500, 3000))
-        // In the middle of a failover there is no primary.
+        // This does not use `stage.standbys`, which throws while a failover has left no primary.
         for (const host of stage.world.hosts.values())
           if (host !== stage.primary && chance(0.1)) restartAgent(stage, host)
         if (witness && chance(0.2)) stage.world.witness.restart()
@@ -111,7 +114,7 @@ for (const [title, members, witness, samples] of [
     }
   })
 
-test('a successor does not wait for the old primary if the other voters have revoked the leader key without its consent', async () => {
+test("a standby takes the lock within 0.5 s, without waiting for the old primary, even if the other voters revoked the leader key without that standby's consent", async () => {
   for (const mode of [false, 'quorum'])
     await assertClean(
       {
@@ -120,10 +123,10 @@ test('a successor does not wait for the old primary if the other voters have rev
         async play(stage) {
           const { leader: old, standbys, world } = stage
           const [far = assert.fail(), ...near] = standbys
-          // With this delay, the far standby learns of the deleted leader key from the DCS before it hears from another voter.
+          // With this delay, the standby `far` learns from the DCS that the leader key is deleted before it hears from another voter.
           for (const { name } of near) world.network.degrade(name, far.name, { delayMs: 80, loss: 0 })
           await stage.run(30_000)
-          // The far standby gets one more heartbeat, and the most WAL.
+          // Only `far` still hears the primary, so it gets one more heartbeat and the most WAL.
           for (const { name } of near) world.network.cut(old.name, name)
           await stage.run(300)
           crashHost(world, old)
@@ -135,7 +138,7 @@ test('a successor does not wait for the old primary if the other voters have rev
     )
 })
 
-test('embedded Raft with a witness that does not vote: the primary of four members outlives the other site and a slow election', () =>
+test('embedded Raft, four members, no witness among the voters: if two replicas crash and Raft has no leader for 7 s, the same primary accepts writes afterwards', () =>
   assertClean({
     members: FIVE.slice(0, 4),
     options: { store: { ...store, isEmbedded: true } },
@@ -154,7 +157,7 @@ test('embedded Raft with a witness that does not vote: the primary of four membe
 
 const WITH_WITNESS = { members: FIVE.slice(0, 4), options: { store: { ...store, isEmbedded: true }, witness: true } }
 
-test('with the vote of a witness, the loss of the other site and a slow election do not suspend the primary', () =>
+test('four members and a voting witness: if two replicas crash and Raft has no leader for 7 s, the primary is never suspended', () =>
   assertClean({
     ...WITH_WITNESS,
     async play(stage) {
@@ -168,7 +171,7 @@ test('with the vote of a witness, the loss of the other site and a slow election
     },
   }))
 
-test('with the consent of a witness, the two members of the other site replace the primary within 3 s', () =>
+test("four members in two sites and a voting witness: if the primary's site is cut off, the other site takes over within 3 s", () =>
   assertClean({
     ...WITH_WITNESS,
     config: { ...QUORUM, synchronous_cross_site: 'remote_only' },
@@ -182,7 +185,7 @@ test('with the consent of a witness, the two members of the other site replace t
     },
   }))
 
-test('a witness votes only beside an odd number of replicas, and comes back after its restart', () =>
+test('a restarted witness becomes a voter again, and stops being one when the number of voting replicas becomes even', () =>
   assertClean({
     ...WITH_WITNESS,
     async play(stage) {

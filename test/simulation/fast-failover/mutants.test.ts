@@ -13,7 +13,7 @@ const grantsAfterRestart = (kind: string): Edit => [
 
 const MUTANTS: readonly (readonly [string, keyof typeof Incidents.INCIDENTS, Edit])[] = [
   [
-    'a voter answers the primary after its consent',
+    "a voter still acknowledges the primary's heartbeats after it has consented to a failover",
     'returns',
     [`${HERE}/vote.js`, "vote.state === 'consented' ? CONSENTED", 'false ? CONSENTED'],
   ],
@@ -38,7 +38,7 @@ const MUTANTS: readonly (readonly [string, keyof typeof Incidents.INCIDENTS, Edi
     grantsAfterRestart('release'),
   ],
   [
-    'the primary frees its lease guard before the disarm is confirmed',
+    'the primary turns off its lease guard before the disarm is confirmed',
     'isolated',
     [`${HERE}/primary-side.js`, 'const end = await', 'await c.guard.unbind(); const end = await'],
   ],
@@ -53,7 +53,7 @@ const MUTANTS: readonly (readonly [string, keyof typeof Incidents.INCIDENTS, Edi
     [`${HERE}/witness-voter.js`, 'set(vote.ticket, vote)', "set(vote.ticket, { ...vote, state: 'promised' })"],
   ],
   [
-    'the voters enroll with the configured timeout while the primary counts with the default',
+    'the voters are enrolled with the configured timeout while the primary times its peer lease with the default timeout',
     'isolatedInFallback',
     [`${HERE}/primary-side.js`, 'others), timeoutMs', 'others), c.memory.settings.peerLeaseMs'],
   ],
@@ -67,15 +67,23 @@ const MUTANTS: readonly (readonly [string, keyof typeof Incidents.INCIDENTS, Edi
     'isolatedAfterChange',
     [`${HERE}/vote.js`, 'elapsedMs(now, vote.promisedUntil)', '0'],
   ],
-  ['a restarted witness consents', 'witnessRestarts', grantsAfterRestart('consent')],
-  ['one consent is enough', 'oneVoterLeft', [`${HERE}/replica-side.js`, 'others.length < needed', 'false']],
+  [
+    'a restarted witness forgets that it has granted the peer lease, and consents to a failover',
+    'witnessRestarts',
+    grantsAfterRestart('consent'),
+  ],
+  [
+    'the consent of a single voter is enough to revoke the leader key',
+    'oneVoterLeft',
+    [`${HERE}/replica-side.js`, 'others.length < needed', 'false'],
+  ],
   [
     'the acknowledgement of one voter of four renews the peer lease',
     'minority',
     [`${HERE}/acknowledgements.js`, 'slice(0, this.needed)', 'slice(0, 1)'],
   ],
   [
-    'the permission of one voter of four disarms',
+    'the primary disarms with the permission of only one voter of four',
     'minority',
     [`${HERE}/epoch.js`, 'size >= this.#heard.needed', 'size >= 1'],
   ],
@@ -97,13 +105,13 @@ const MUTANTS: readonly (readonly [string, keyof typeof Incidents.INCIDENTS, Edi
     ],
   ],
   [
-    'consents from before a disarm still revoke the leader key',
+    'consents that were given before a disarm can still revoke the leader key',
     'disarmedUnseen',
     ['src/dcs/tree/leader-key.js', ', asRead(LEADER, version)', ''],
   ],
 ]
 
-/** The protocol has to be safe without its two extra checks, in which members look at each other's servers. */
+/** These edits remove the two extra checks in which members probe each other's servers, because the protocol has to be safe without them. */
 const NO_PROBES: readonly Edit[] = [
   [`${HERE}/primary-side.js`, 'await mayHaveSuccessor(', 'false && mayHaveSuccessor('],
   [`${HERE}/replica-side.js`, 'await this.#takesWrites(vote.leader)', 'false'],

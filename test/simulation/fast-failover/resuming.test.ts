@@ -1,4 +1,5 @@
-// Tests whether a primary resumes after a long suspension, when the DCS still shows its leader key but may have been restored from a snapshot.
+// Tests when a primary that fast failover has suspended may resume. The DCS may show its leader key only because the DCS was restored from a
+// snapshot. A "restarted agent" is one that was started beside the suspended primary after the previous agent was killed.
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { KEYS, memberNamed, viewFromKeys } from '../../../src/cluster/keys/view.ts'
@@ -51,7 +52,10 @@ async function healAfter(stage: Stage, ms: number, ends: readonly (() => void)[]
   await stage.settled()
 }
 
-/** The primary's agent is killed, and returns after a failover and a restore of the DCS. It reaches only the first replica. */
+/**
+ * Kills the primary's agent, waits for a failover, restores `snapshot` into the DCS, and starts the agent again. For `cutMs`, that agent reaches only
+ * the first replica.
+ */
 async function returnToRestoredDcs(
   stage: Stage,
   snapshot: Stage['world']['store']['tree']['keys'],
@@ -71,10 +75,10 @@ async function returnToRestoredDcs(
   await healAfter(stage, cutMs, ends)
 }
 
-test('a new agent that hears one replica does not resume its primary just because a restored DCS shows its leader key', () =>
+test("after a failover and a restore of the DCS, the old primary's restarted agent does not resume it if it reaches only one of four replicas", () =>
   assertClean({ members: FIVE, play: (stage) => returnToRestoredDcs(stage, new Map(stage.world.store.tree.keys)) }))
 
-test('a new agent does not resume its primary after a restore of the DCS if the earlier release recorded no voters', () =>
+test("after a failover and a restore of the DCS, the old primary's restarted agent does not resume it if the previous agent, of an earlier release, recorded no voters", () =>
   assertClean({
     members: FIVE,
     play(stage) {
@@ -83,7 +87,7 @@ test('a new agent does not resume its primary after a restore of the DCS if the 
     },
   }))
 
-/** Takes a snapshot that lists only the primary and the first replica. Afterwards all members are back. */
+/** Takes a DCS snapshot in which only the primary and the first replica have member keys, and then brings the other members back. */
 async function snapshotOfTwo(stage: Stage, absentMs = 45_000): Promise<Stage['world']['store']['tree']['keys']> {
   const { world } = stage
   const far = stage.standbys.slice(1)
@@ -97,15 +101,15 @@ async function snapshotOfTwo(stage: Stage, absentMs = 45_000): Promise<Stage['wo
   return snapshot
 }
 
-test('a new agent does not resume its primary if the restored DCS snapshot lacks the members that have taken over', () =>
+test("after a failover, the old primary's restarted agent does not resume it even if the restored DCS snapshot does not list the members that have taken over", () =>
   assertClean({
     members: FIVE,
-    // The partition ends while the server is still suspended. After a longer one, nothing would reveal that the DCS was restored
-    // (docs/dcs-failures.md).
+    // The partition lasts only 5 s, so it ends while the old primary is still suspended. After a longer partition, nothing would reveal that the DCS
+    // was restored (docs/dcs-failures.md).
     play: async (stage) => returnToRestoredDcs(stage, await snapshotOfTwo(stage), 5000),
   }))
 
-test('a standby that saw the lock free long before a restore of the DCS still waits for ttl', () =>
+test('a standby that saw the lock free long before a restore of the DCS waits for ttl again, and so does not become a second primary', () =>
   assertClean({
     members: FIVE,
     config: { ttl: 60, retry_timeout: 25 },
@@ -134,7 +138,7 @@ test('a standby that saw the lock free long before a restore of the DCS still wa
     },
   }))
 
-test('a suspended primary also needs the answer of a member that is no voter, because that member may be the successor', () =>
+test('after a restore of the DCS, a suspended primary does not resume without an answer from a member that is not a voter, because that member may have taken over', () =>
   assertClean({
     async play(stage) {
       const { leader: old, standbys, world } = stage
@@ -156,7 +160,7 @@ test('a suspended primary also needs the answer of a member that is no voter, be
     },
   }))
 
-test('a suspended primary needs the answer of a member that is no voter, even if the restored DCS lacks that member and the only voter', () =>
+test('a suspended primary does not resume without an answer from a member that is not a voter, even if the restored DCS lists neither that member nor the only voter', () =>
   assertClean({
     async play(stage) {
       const { leader: old, standbys, world } = stage
@@ -184,7 +188,7 @@ test('a suspended primary needs the answer of a member that is no voter, even if
     },
   }))
 
-test("a voter's late permission to disarm does not resume a primary whose leader key was deleted while its new agent waited", () =>
+test("a voter's late permission to disarm does not resume a suspended primary whose leader key was deleted while its restarted agent waited for that permission", () =>
   assertClean({
     config: { ttl: 60 },
     async play(stage) {
@@ -206,7 +210,10 @@ test("a voter's late permission to disarm does not resume a primary whose leader
     },
   }))
 
-/** @param begin begins a fault that causes no failover, and returns the functions that end it */
+/**
+ * An incident in which the primary is suspended by a fault of `ms`, and must resume within 2 s of its end without a restart.
+ * @param begin begins a fault that causes no failover, and returns the functions that end it
+ */
 const resumesAfter = (ms: number, begin: (stage: Stage) => readonly (() => void)[]): Incident => ({
   async play(stage) {
     const { leader, world } = stage
@@ -231,7 +238,7 @@ function stopAgent({ world, leader }: Stage): () => void {
 }
 
 for (const members of [2, 3])
-  test(`the primary of ${members} members resumes after a network outage of 8 s, although its voters have consented`, () =>
+  test(`with ${members} members, a primary resumes after an 8 s network outage in which its voters consented to a failover but could not reach the DCS`, () =>
     assertClean({
       ...resumesAfter(8000, (stage) => [
         cutFrom(stage, stage.leader, [STORE, ...replicaNames(stage)]),
@@ -240,10 +247,10 @@ for (const members of [2, 3])
       members: FIVE.slice(0, members),
     }))
 
-test('the primary resumes after 7 s without an agent, in which the voters had no DCS', () =>
+test('a primary that was suspended because its agent was down for 7 s resumes if the voters could not reach the DCS meanwhile', () =>
   assertClean(resumesAfter(7000, (stage) => [stopAgent(stage), ...cutFromDcs(stage)])))
 
-test('the primary resumes if the cluster was paused just after its agent was killed', () =>
+test('a primary that was suspended because its agent was killed resumes with the next agent if the cluster was paused just after the kill', () =>
   assertClean(
     resumesAfter(7000, (stage) => {
       const start = stopAgent(stage)
@@ -252,7 +259,7 @@ test('the primary resumes if the cluster was paused just after its agent was kil
     }),
   ))
 
-test('if all voters have restarted and forgotten the peer lease, the primary resumes on the answers of the replicas, without the witness', () =>
+test("if the replica's agent has restarted and forgotten the peer lease, its answer is enough to resume a suspended primary that cannot reach the witness", () =>
   assertClean({
     ...resumesAfter(7000, (stage) => {
       const start = stopAgent(stage)
@@ -265,7 +272,7 @@ test('if all voters have restarted and forgotten the peer lease, the primary res
   }))
 
 for (const mode of [false, 'quorum']) {
-  test(`a primary that misses one voter after a network outage takes writes after ttl: synchronous_mode ${mode}`, () =>
+  test(`if a network outage suspends the primary and one voter stays down afterwards, a member accepts writes again within 40 s: synchronous_mode ${mode}`, () =>
     assertClean({
       config: { synchronous_mode: mode },
       async play(stage) {
@@ -283,14 +290,14 @@ for (const mode of [false, 'quorum']) {
 }
 
 for (const config of [{ synchronous_mode: true }, { synchronous_mode: 'quorum' }, { primary_start_timeout: 0 }])
-  test(`a new agent does not take the suspension for a crash recovery or a slow start: ${JSON.stringify(config)}`, () =>
+  test(`a restarted agent does not mistake its suspended primary for a crashed or slowly starting one, and does not restart PostgreSQL: ${JSON.stringify(config)}`, () =>
     assertClean({
       config,
       async play(stage) {
         const { leader, standbys, world } = stage
         const { postmaster } = leader.server
         const unbind = leader.peerGuard.unbind.bind(leader.peerGuard)
-        // The delay is longer than the agent waits for an answer of its PostgreSQL.
+        // This delays the resumption by 5 s, which is longer than the agent waits for an answer from its PostgreSQL.
         leader.peerGuard.unbind = async () => {
           await leader.agent?.ha.clock.sleep(5000, new AbortController().signal)
           return unbind()
@@ -305,7 +312,10 @@ for (const config of [{ synchronous_mode: true }, { synchronous_mode: 'quorum' }
       },
     }))
 
-/** A member that is no voter takes over. The old primary's agent returns to a DCS from before that member, and cannot reach it. */
+/**
+ * A member that is not a voter takes over. The DCS is then restored from a snapshot that does not list this successor, and the old primary's agent is
+ * started again but cannot reach the successor.
+ */
 async function restoreWithoutSuccessor(stage: Stage) {
   const { leader: old, standbys, world } = stage
   const [voter = assert.fail(), other = assert.fail()] = standbys
@@ -337,24 +347,24 @@ async function restoreWithoutSuccessor(stage: Stage) {
 }
 
 for (const mode of [false, true, 'quorum'])
-  test(`a member that was no voter is asked before the primary resumes, although the restored DCS lacks it: synchronous_mode ${mode}`, () =>
+  test(`a suspended primary does not resume if its successor was not a voter, is unreachable, and is missing from the restored DCS: synchronous_mode ${mode}`, () =>
     assertClean({
       config: { synchronous_mode: mode },
       async play(stage) {
         const { old, successor, ends } = await restoreWithoutSuccessor(stage)
-        // The new agent spends the first 3 s on its suspended server, before its first cycle.
+        // The partition lasts 6 s, because the restarted agent spends the first 3 s on its suspended server, before its first cycle.
         await healAfter(stage, 6000, ends)
         stage.expect(old.peerGuard.suspensions === 1 && !old.server.isWritable, 'the old primary has not resumed')
         stage.expect(successor.server.files?.position.branch.timeline !== 1, 'the history of the successor goes on')
       },
     }))
 
-test('where the crash recovery of the old primary makes the histories diverge, the members name the candidate for a failover', () =>
+test('if a restore of the DCS lets the old primary run crash recovery and diverge from its successor, no member leads, and the members advise a manual failover to the successor', () =>
   assertClean({
     config: { synchronous_mode: true },
     async play(stage) {
       const { old, voter, successor, ends } = await restoreWithoutSuccessor(stage)
-      // The server is killed before the agent's first cycle, which finds it crashed and recovers it on the old timeline.
+      // The suspended server is killed before the agent's first cycle. That cycle finds it crashed, and runs crash recovery on the old timeline.
       await stage.run(3000)
       for (const end of ends) end()
       await stage.run(120_000)
@@ -387,7 +397,7 @@ test('where the crash recovery of the old primary makes the histories diverge, t
   }))
 
 for (const mode of [true, 'quorum'])
-  test(`a voter whose member key has expired is still asked after another member has left: synchronous_mode ${mode}`, () =>
+  test(`after a restore of the DCS, a suspended primary does not resume beside a successor whose member key had expired, even if another member had left the cluster too: synchronous_mode ${mode}`, () =>
     assertClean({
       members: ['a', 'b', 'c', 'd'],
       // In strict mode a standby stays in the sync key, and so may take over, even after its member key has expired.
@@ -421,7 +431,10 @@ for (const mode of [true, 'quorum'])
       },
     }))
 
-/** The partition outlasts the old server. Afterwards the cluster has to settle with every commit. */
+/**
+ * Asserts that the old primary stays suspended until it is killed. Then ends the partition, after which the cluster must recover without losing a
+ * commit.
+ */
 async function assertNeverResumed(stage: Stage, old: Host, ends: readonly (() => void)[]): Promise<void> {
   const { postmaster } = old.server
   const resumed = (): boolean => stage.world.singleWriter.writers().some((one) => one.postmaster === postmaster)
@@ -431,7 +444,7 @@ async function assertNeverResumed(stage: Stage, old: Host, ends: readonly (() =>
 }
 
 for (const mode of [true, 'quorum'])
-  test(`a successor that only the sync key names keeps its commits: synchronous_mode ${mode}`, () =>
+  test(`after a restore of the DCS, the old primary never resumes if its successor was neither a voter nor had a member key, but was in the sync key: synchronous_mode ${mode}`, () =>
     assertClean({
       members: ['a', 'b', 'c', 'd'],
       config: { ttl: 60, synchronous_mode: mode, synchronous_mode_strict: true },
@@ -468,7 +481,7 @@ for (const mode of [true, 'quorum'])
     }))
 
 for (const mode of [false, true, 'quorum']) {
-  test(`a voter's permission to disarm does not resume a primary whose key was deleted by hand before a restore of the DCS: synchronous_mode ${mode}`, () =>
+  test(`a voter's permission to disarm does not resume a suspended primary whose leader key was deleted by hand and then restored from a snapshot: synchronous_mode ${mode}`, () =>
     assertClean({
       config: { ttl: 60, synchronous_mode: mode },
       async play(stage) {
@@ -492,7 +505,10 @@ for (const mode of [false, true, 'quorum']) {
     }))
 }
 
-/** Kills the primary's agent, and cuts its voter off as the key is revoked. @returns the functions that end that cut */
+/**
+ * Kills the primary's agent. At the moment at which the leader key is revoked, cuts `voter` off from the DCS and from the `unknown` members.
+ * @returns the functions that end that cut
+ */
 async function revokeAndCut(stage: Stage, voter: Host, unknown: readonly Host[], isSwitchoverAsked = false) {
   const { leader: old, world } = stage
   const ends: (() => void)[] = []
@@ -506,7 +522,10 @@ async function revokeAndCut(stage: Stage, voter: Host, unknown: readonly Host[],
   return ends
 }
 
-/** The primary is suspended and its only voter is cut off. Two members return, which neither that primary nor the snapshot lists. */
+/**
+ * Suspends the primary and cuts off its only voter. Then boots two members that are unknown to that primary and missing from the returned DCS
+ * snapshot.
+ */
 async function returnUnknown(stage: Stage, isSwitchoverAsked = false) {
   const { leader: old, standbys, world } = stage
   const [voter = assert.fail(), ...unknown] = standbys
@@ -524,6 +543,8 @@ async function returnUnknown(stage: Stage, isSwitchoverAsked = false) {
 
 const WITH_UNKNOWN = { members: ['a', 'b', 'c', 'd'], config: { ttl: 60, maximum_lag_on_failover: 2 ** 40 } }
 
+// Each case names the request that is pending in the DCS; "it" is one of the unknown members. "no member key": the old primary's member key is
+// deleted. "the setting off": `fast_failover` is turned off.
 for (const request of [
   'none',
   'switchover',
@@ -533,7 +554,7 @@ for (const request of [
   'none, and no member key',
   'none, no member key, and the setting off',
 ])
-  test(`a member that the suspended primary cannot know does not become a second primary after a restore of the DCS: request ${request}`, () =>
+  test(`a returning member that the suspended primary does not know of is not promoted before that primary resumes on a restored DCS (pending request: ${request})`, () =>
     assertClean({
       ...WITH_UNKNOWN,
       async play(stage) {
@@ -560,7 +581,7 @@ for (const request of [
       },
     }))
 
-test('without a restore of the DCS, a member that the suspended primary cannot know takes over as late as without fast failover', () =>
+test('if the DCS is not restored, a returning member that the suspended primary does not know of takes over within about ttl, as it would without fast failover', () =>
   assertClean({
     ...WITH_UNKNOWN,
     async play(stage) {
@@ -571,7 +592,7 @@ test('without a restore of the DCS, a member that the suspended primary cannot k
     },
   }))
 
-test('a manual failover to a member that the suspended primary cannot know is carried out after ttl', () =>
+test('a manual failover to a returning member that the suspended primary does not know of is carried out within about ttl', () =>
   assertClean({
     ...WITH_UNKNOWN,
     async play(stage) {
@@ -585,7 +606,7 @@ test('a manual failover to a member that the suspended primary cannot know is ca
     },
   }))
 
-test('where member keys do not expire, errors of the DCS do not prolong the wait for a suspended primary', () =>
+test('on Kubernetes, errors of the DCS do not extend the time for which the replicas wait for a lost primary that might only be suspended', () =>
   assertClean({
     options: { store: { ...REAL_STORES.kubernetes, tellsAll: false, watchDelayMs: 5 } },
     async play(stage) {
@@ -605,7 +626,7 @@ test('where member keys do not expire, errors of the DCS do not prolong the wait
     },
   }))
 
-test('a member also waits for a suspended primary if it last saw the lock free before that primary was elected, and had no DCS since', () =>
+test('a member that last saw the lock free before the suspended primary was elected, and has not reached the DCS since, still waits and does not become a second primary', () =>
   assertClean({
     ...WITH_UNKNOWN,
     async play(stage) {

@@ -1,5 +1,5 @@
-// Tests a `fast_failover_timeout` below 1 s, which is armed only after measurements have shown it to be safe; the default timeout that is armed
-// otherwise; and the measuring of heartbeat silences.
+// Tests a "short" `fast_failover_timeout`, which is one below 1 s; these tests use 0.5 s. It is armed only after a trial period has shown that the
+// gaps between answered heartbeats ("silences") are short enough. Otherwise the default timeout of 1.5 s is armed.
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { KEYS } from '../../../src/cluster/keys/view.ts'
@@ -60,7 +60,7 @@ async function failsOverByDefault(stage: Stage): Promise<void> {
 const advised = (stage: Stage): number => Number(/of at least ([\d.]+)/.exec(published(stage))?.[1])
 
 for (const mode of [true, 'quorum'])
-  test(`a lost host loses its leader key within 0.7 s, and its successor arms fast failover: synchronous_mode ${mode}`, () =>
+  test(`a primary whose host crashes loses its leader key within 0.7 s, and its successor arms fast failover: synchronous_mode ${mode}`, () =>
     assertClean({
       config: { synchronous_mode: mode },
       options: { store: { ...REAL_STORES.raft, tellsAll: true, watchDelayMs: 5 } },
@@ -77,7 +77,7 @@ for (const [seconds, handOvers] of [
   [0.5, 1],
   [1.5, 0],
 ] as const)
-  test(`with a timeout of ${seconds} s, the primary hands the Raft leadership over ${handOvers} times while it arms`, () =>
+  test(`when fast_failover_timeout is set to ${seconds} s, the primary asks ${handOvers} time(s) to hand the Raft leadership to another member`, () =>
     assertClean({
       config: { fast_failover_timeout: seconds + 0.1 },
       async play(stage) {
@@ -89,11 +89,11 @@ for (const [seconds, handOvers] of [
       },
     }))
 
-test('the probe of a host that answers nothing does not delay the revocation of the leader key', () =>
+test("the voters revoke an isolated primary's leader key without delay, even if their probe of its PostgreSQL gets no answer", () =>
   assertClean({
     async play(stage) {
       const { leader: old, world, standbys } = stage
-      // The simulated probe gives up at once, whereas a real one waits for its limit.
+      // The simulated probe would give up at once. This makes it wait for its time limit, as a real probe does.
       for (const { agent } of standbys) {
         const { recovery } = agent?.ha ?? assert.fail()
         recovery.roleOf = (_server, signal) => aborted(signal).then(() => 'unknown')
@@ -106,7 +106,7 @@ test('the probe of a host that answers nothing does not delay the revocation of 
         return receive(request)
       }
       await world.until(() => heartbeats > 0, 1000, 1)
-      // This lets the other voter get that heartbeat too.
+      // One voter has just received a heartbeat. This wait lets the other voter receive it too.
       await stage.run(20)
       const heal = isolate(world, old.name)
       stage.expect(await world.until(() => stage.holder !== old.name, 540, 1), 'the key is revoked')
@@ -126,7 +126,7 @@ test('an isolated primary is suspended before its successor takes writes', () =>
     },
   }))
 
-test('a silence of over half the timeout arms the default timeout for five minutes, and the leader reports its length', () =>
+test('a heartbeat silence of over half the short timeout makes the leader use the default timeout for five minutes, and report the length of that silence', () =>
   assertClean({
     members: ['a', 'b'],
     async play(stage) {
@@ -141,7 +141,7 @@ test('a silence of over half the timeout arms the default timeout for five minut
     },
   }))
 
-test('the timeout that the leader advises is armed, and holds when the agent stalls as before', () =>
+test("after stalls of the leader's agent, the timeout that the leader recommends can be armed, and stays armed when the same stalls recur", () =>
   assertClean({
     async play(stage) {
       const pauses = async (): Promise<void> => {
@@ -157,7 +157,7 @@ test('the timeout that the leader advises is armed, and holds when the agent sta
   }))
 
 for (const timeout of [0.5, 0.9])
-  test(`a host that is lost while a timeout of ${timeout} s is still on trial fails over after the default timeout`, () =>
+  test(`if the primary's host crashes while a new timeout of ${timeout} s is still being measured, the leader key is revoked after the default timeout`, () =>
     assertClean({
       config: { fast_failover_timeout: 1.5 },
       async play(stage) {
@@ -167,7 +167,7 @@ for (const timeout of [0.5, 0.9])
       },
     }))
 
-test('a host that is lost after a stall of its agent fails over after the default timeout', () =>
+test("if the primary's host crashes after its agent has stalled for 0.3 s, the leader key is revoked after the default timeout, not the short one", () =>
   assertClean({
     async play(stage) {
       await pauseAgent(stage, 300)
@@ -176,7 +176,7 @@ test('a host that is lost after a stall of its agent fails over after the defaul
     },
   }))
 
-test('a restarted agent arms the default timeout first', () =>
+test("after the primary's agent restarts, it arms the default timeout first, not the configured short one", () =>
   assertClean({
     async play(stage) {
       stage.leader.agent?.fastFailover.expectReplacement()
@@ -201,12 +201,12 @@ const leavesShortTimeout = async (stage: Stage): Promise<void> =>
 
 /** Ways to change the armed timeout. Each function returns when the change begins, or up to 0.1 s before. */
 const CHANGES: Readonly<Record<string, (stage: Stage) => Promise<void>>> = {
-  'to the default after a stall': (stage) => pauseAgent(stage, 280),
-  'to the default for an older member': (stage) => {
+  'to the default after a stall of the agent': (stage) => pauseAgent(stage, 280),
+  'to the default because a member runs an older release': (stage) => {
     hideRelease(stage)
     return leavesShortTimeout(stage)
   },
-  'to the default for a new setting': (stage) => {
+  'to the default because the setting has changed': (stage) => {
     configure(stage, { fast_failover_timeout: 0.6 })
     return leavesShortTimeout(stage)
   },
@@ -214,7 +214,7 @@ const CHANGES: Readonly<Record<string, (stage: Stage) => Promise<void>>> = {
 }
 
 for (const [name, change] of Object.entries(CHANGES)) {
-  test(`a host that is lost at any moment of the timeout's change ${name} loses its key within the default timeout`, async () => {
+  test(`a primary whose host crashes at any moment while the armed timeout changes ${name} loses its leader key within the default timeout`, async () => {
     for (const afterMs of [0, 2, 5, 10, 20, 40, 60, 80, 100, 120, 140, 170, 250, 600])
       await assertClean({
         async play(stage) {
@@ -228,7 +228,7 @@ for (const [name, change] of Object.entries(CHANGES)) {
       })
   })
 
-  test(`the timeout's change ${name} never disarms or suspends the primary`, () =>
+  test(`when the armed timeout changes ${name}, fast failover stays armed and the primary is not suspended`, () =>
     assertClean({
       async play(stage) {
         const { peerGuard } = stage.leader
@@ -241,7 +241,7 @@ for (const [name, change] of Object.entries(CHANGES)) {
       },
     }))
 
-  test(`an isolation or a restart of the agent during the timeout's change ${name} leaves one writer`, async () => {
+  test(`isolating the primary, with or without a restart of its agent, while the armed timeout changes ${name} causes no second primary`, async () => {
     for (const afterMs of [0, 60, 150])
       for (const isRestarted of [false, true])
         await assertClean({
@@ -259,7 +259,7 @@ for (const [name, change] of Object.entries(CHANGES)) {
   })
 }
 
-test('the setting changes between the default and a short timeout without a disarm', () =>
+test('fast failover stays armed when fast_failover_timeout is changed back and forth between the default and a short timeout', () =>
   assertClean({
     config: { fast_failover_timeout: 1.5 },
     async play(stage) {
@@ -280,7 +280,7 @@ test('the setting changes between the default and a short timeout without a disa
     },
   }))
 
-test('a short timeout that has passed its trial stays, although each heartbeat is answered only after the next one is sent', () =>
+test('once a short timeout is armed, it stays armed even if each heartbeat is answered only after the next one was sent', () =>
   assertClean({
     members: ['a', 'b'],
     config: { fast_failover_timeout: 1.5 },
@@ -302,7 +302,7 @@ test('a short timeout that has passed its trial stays, although each heartbeat i
     },
   }))
 
-test('a primary that loses all replicas disarms before its short lease ends', () =>
+test('a primary whose replicas all crash disarms fast failover before its short peer lease expires, and so is not suspended', () =>
   assertClean({
     async play(stage) {
       for (const host of stage.standbys) crashHost(stage.world, host)
@@ -312,7 +312,7 @@ test('a primary that loses all replicas disarms before its short lease ends', ()
     },
   }))
 
-test('voters that ignore the timeout of a heartbeat keep the default timeout', () =>
+test('voters that ignore the short timeout in the heartbeats revoke the leader key only after the default timeout', () =>
   assertClean({
     async play(stage) {
       for (const { agent } of stage.standbys) {
@@ -345,7 +345,7 @@ test('the restart or the loss of a replica does not count as a heartbeat silence
     },
   }))
 
-test('with a slow lease guard the default timeout is armed until the guard is quick again', () =>
+test('while the lease guard is too slow or cannot be timed, the default timeout is armed, and the short one returns once the guard is fast again', () =>
   assertClean({
     members: ['a', 'b'],
     async play(stage) {
@@ -360,7 +360,7 @@ test('with a slow lease guard the default timeout is armed until the guard is qu
     },
   }))
 
-test('with a long round trip the default timeout is armed, and the message names a timeout that would be safe', () =>
+test('with a long round trip to the voters, the default timeout is armed, and the leader recommends a timeout that can then be armed', () =>
   assertClean({
     async play(stage) {
       const { leader, world } = stage
@@ -374,7 +374,7 @@ test('with a long round trip the default timeout is armed, and the message names
     },
   }))
 
-test('a member of a release that does not read the timeout of a heartbeat votes with the default timeout', () =>
+test('if a member runs a release before 5.3, the leader reports that, and the default timeout is armed instead of the short one', () =>
   assertClean({
     async play(stage) {
       hideRelease(stage)
@@ -383,7 +383,7 @@ test('a member of a release that does not read the timeout of a heartbeat votes 
     },
   }))
 
-test('a timeout of 1 s is armed without a trial', () =>
+test('a timeout of 1 s is armed at once, without a period of measuring under the default timeout', () =>
   assertClean({
     config: { fast_failover_timeout: 1.5 },
     async play(stage) {
@@ -395,12 +395,13 @@ test('a timeout of 1 s is armed without a trial', () =>
     },
   }))
 
-test('a timeout of 1 s is armed whatever was measured, and the leader reports its silences', () =>
+test('a timeout of 1 s is armed despite a slow lease guard and a stall of the agent, and the leader reports its longest heartbeat silences', () =>
   assertClean({
     config: { fast_failover_timeout: 1 },
     async play(stage) {
       const { leader, standbys } = stage
-      // A stall of the agent that begins just as a heartbeat is due would add the whole interval to the silence.
+      // This wait moves the stall away from the moment at which a heartbeat is due. A stall at that moment would add a whole heartbeat interval to
+      // the silence.
       await stage.run(100)
       leader.peerGuard.takesMs = 500
       await pauseAgent(stage, 600)

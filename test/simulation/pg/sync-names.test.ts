@@ -20,13 +20,13 @@ const CASES = [
 ] as const
 
 for (const [text, expected] of CASES) {
-  test(`synchronous_standby_names = '${text}' confirms up to ${expected ?? 'nothing'}`, () => {
+  test(`with standbys b, c and d at LSN 100, 90 and 80, synchronous_standby_names = '${text}' confirms commits up to ${expected ?? 'nothing'}`, () => {
     const rule = parseSyncRule(text)
     assert.equal(rule.kind === 'none' ? null : confirmedLsn(rule, STANDBYS), expected)
   })
 }
 
-test('sync_state tells which standbys are synchronous, potential and asynchronous', () => {
+test("with '1 (c,b)', the sync_state of c is sync, that of b is potential, and that of an unlisted standby is async", () => {
   const states = syncStates(parseSyncRule('1 (c,b)'), STANDBYS)
   assert.deepEqual(
     STANDBYS.map(({ name }) => states.get(name)?.state),

@@ -23,7 +23,7 @@ const swap = (from: number, to: number, value: string, next: string, succeeded: 
   succeeded,
 })
 
-test('a history is accepted if some order of its operations explains it', () => {
+test('a history of operations is linearizable if some sequential order of them explains every result', () => {
   const cases: readonly (readonly Operation[])[] = [
     [],
     [read(0, 1, null), write(2, 3, 'a'), read(4, 5, 'a')],

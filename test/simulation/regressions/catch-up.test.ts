@@ -1,3 +1,6 @@
+// Tests a crashed leader that has commits which its synchronous standby lacks. It restarts as a standby, and waits until the other member has those
+// commits before it is promoted again. The titles call it a "waiting leader", and "mode" is `synchronous_mode`. Each title is also the seed of its
+// test.
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { JsonObject } from '../../../src/cluster/text/json.ts'
@@ -23,7 +26,10 @@ function commits({ world }: Stage): () => boolean {
   return () => world.writer.lastAckAt > now
 }
 
-/** @returns a function that repairs the replication */
+/**
+ * Cuts replication, so that the leader gets WAL that its standby lacks, and then kills the leader's PostgreSQL.
+ * @returns a function that repairs the replication
+ */
 async function crashAheadOfStandby(stage: Stage): Promise<() => void> {
   const repair = cutReplication(stage.world, stage.standbys)
   await stage.run(500)
@@ -31,6 +37,7 @@ async function crashAheadOfStandby(stage: Stage): Promise<() => void> {
   return repair
 }
 
+// After the leader is shut down, its successor must acknowledge commits within 2 s, without waiting for the former leader to return as a standby.
 for (const mode of [true, 'quorum'])
   story(
     `in mode ${mode} commits do not wait for a leader that was shut down`,
@@ -44,6 +51,7 @@ for (const mode of [true, 'quorum'])
     },
   )
 
+// The cluster is paused while the crashed leader is recovering or starting.
 for (const [when, hasCome] of [
   ['its crash recovery', () => true],
   ['its start as a standby', (phase?: string) => phase === 'starting'],
@@ -91,7 +99,8 @@ story(
   },
 )
 
-// This scenario runs without slots, because the simulator does not retain the slot of a member whose key has expired.
+// A waiting leader is promoted once the standby has its WAL, even if that standby's agent is down. The test uses no slots, because the simulator does
+// not retain the slot of a member whose key has expired.
 story(
   'a synchronous standby that streams without its agent ends the wait',
   { ...STRICT, postgresql: { use_slots: false } },

@@ -1,4 +1,5 @@
-// How long things may take, in simulated time. The acceptance tests show the same events on real servers, at any speed.
+// Tests time limits of failover and recovery, in simulated time. The acceptance tests cover the same faults on real servers, but do not check these
+// limits.
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { crashHost } from '../faults/processes.ts'

@@ -3,7 +3,7 @@ import { test } from 'node:test'
 import { perform, type Stage } from '../scenario.ts'
 import { STORE } from '../store/service.ts'
 
-/** A standby loses the DCS, and then the primary does. Both keep running, and the third member wins with their votes. */
+/** A standby loses the DCS, and then the primary does. Both agents keep running, and the third member must win the election with their votes. */
 async function play(stage: Stage): Promise<void> {
   const { world, leader: old } = stage
   await stage.run(20_000)
@@ -18,7 +18,7 @@ async function play(stage: Stage): Promise<void> {
   await stage.settled()
 }
 
-test('the winner of a quorum election asks the voters whose member keys have expired', async () => {
+test('the winner of a quorum election is promoted with the votes of members that are running but whose member keys have expired', async () => {
   const scenario = { name: 'expired', config: { synchronous_mode: 'quorum' }, guard: { name: 'none', out: {} }, play }
   const { violations } = await perform(scenario, { guarded: true })
   assert.deepEqual(violations, [])

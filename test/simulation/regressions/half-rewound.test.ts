@@ -5,7 +5,10 @@ import { bootHost, crashHost } from '../faults/processes.ts'
 import { perform, type Stage } from '../scenario.ts'
 import type { Host } from '../world/host.ts'
 
-/** Two members have WAL that the second leader lacks. One of them is being rewound when that leader is lost, and the other becomes the third leader. */
+/**
+ * The first leader and the member `rewound` have WAL that the second leader lacks. The second leader is lost while `rewound` is being rewound to it,
+ * and a manual failover then makes the first leader the primary again.
+ */
 async function play(stage: Stage): Promise<void> {
   const { world, leader: first } = stage
   const [second, rewound] = stage.standbys as [Host, Host]
@@ -31,7 +34,7 @@ async function play(stage: Stage): Promise<void> {
   )
 }
 
-test('a half-rewound member takes a new copy at once if the history of the next leader needs no rewind', async () => {
+test('a member whose pg_rewind was interrupted takes a new copy at once if the next leader has the WAL that was being rewound', async () => {
   const scenario = { name: 'half rewound', guard: { name: 'none', out: {} }, play }
   const { violations, trace } = await perform(scenario, { guarded: true, traceLines: 80 })
   assert.deepEqual(violations, [], trace.join('\n'))

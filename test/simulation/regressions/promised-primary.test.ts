@@ -28,7 +28,7 @@ async function play(stage: Stage): Promise<void> {
   }
   const reconnect = world.network.cutBothWays(leader.name, STORE)
   await stage.run(25_000)
-  // Kubernetes hides the pod when it evicts it. In any other DCS the key has expired by now.
+  // On Kubernetes, a member disappears when its pod is evicted, which this deletion imitates. In any other DCS the member key has expired by now.
   world.store.tree.delete(KEYS.members + leader.name, null)
   await expectReplication('after its member key is gone')
   for (const standby of standbys) {

@@ -6,7 +6,7 @@ import { perform, type Stage } from '../scenario.ts'
 import { type Filters, overriding } from '../world/filters.ts'
 import type { Host } from '../world/host.ts'
 
-test('a paused agent leaves a standby running whose promotion by hand ends in the middle of a cycle', async () => {
+test("in a pause, a standby that a DBA promotes in the middle of the agent's cycle is not restarted, and gets the leader lock", async () => {
   let inCycle: (() => Promise<void>) | null = null
   const postgres: Filters['postgres'] = (ports) => ({
     ...ports,
@@ -47,7 +47,7 @@ test('a paused agent leaves a standby running whose promotion by hand ends in th
   assert.deepEqual(violations, [], trace.join('\n'))
 })
 
-test('a paused agent does not rewind a diverged standby that is promoted by hand just before the stop', async () => {
+test('in a pause, a diverged standby that a DBA promotes just before the agent would stop it for a rewind keeps running', async () => {
   let diverged: Host | null = null
   const postgres: Filters['postgres'] = (ports, host) => ({
     ...ports,

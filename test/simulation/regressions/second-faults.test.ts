@@ -1,3 +1,5 @@
+// Tests a second fault during a failover. "Abandoned WAL" is WAL of a former primary that its successor never received. Each title is also the seed
+// of its test.
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { JsonObject } from '../../../src/cluster/text/json.ts'
@@ -19,7 +21,10 @@ function story(name: string, config: JsonObject, play: (stage: Stage) => Promise
   })
 }
 
-/** The primary is lost with 6 MB that no standby has. Its successor is lost before it has published anything as a primary. */
+/**
+ * The primary is lost with 6 MB of WAL that no standby has. Its successor is promoted, and is lost before it has published its new position in the
+ * DCS.
+ */
 async function loseTwoPrimaries(stage: Stage): Promise<readonly [first: Host, second: Host, third: Host]> {
   const { world, leader, standbys } = stage
   await stage.run(20_000)
@@ -43,6 +48,7 @@ story('a former primary with abandoned WAL votes for the standby on the newer ti
   await stage.until('the third member leads', () => stage.primary === third, 35_000)
 })
 
+// `status` must show the standby as able to take over, and the former primary as being on an old timeline.
 story('status names the standby on the newer timeline, not the former primary', QUORUM, async (stage) => {
   const [first, , third] = await loseTwoPrimaries(stage)
   bootHost(stage.world, first)
@@ -57,6 +63,7 @@ story('status names the standby on the newer timeline, not the former primary', 
   assert.deepEqual([verdictOf(first), verdictOf(third)], ['old-timeline', 'fit'])
 })
 
+// The DCS still shows the first primary's higher LSN. That must not make the remaining members look too far behind to be elected.
 story('a new primary that reboots is not measured against abandoned WAL', QUORUM, async (stage) => {
   const [, second] = await loseTwoPrimaries(stage)
   await stage.run(25_000)
@@ -64,6 +71,7 @@ story('a new primary that reboots is not measured against abandoned WAL', QUORUM
   await stage.until('there is a primary', () => stage.primary !== null, 20_000)
 })
 
+// The winner of the election needs one vote. The other standby is still starting and cannot give it, so the former primary's vote must be awaited.
 story(
   'the winner waits for the former primary when the other voter says at once that it cannot vote',
   QUORUM,
@@ -90,7 +98,7 @@ story('a stopping leader whose archiver hangs and whose member key is gone is re
   leader.server.archiverHangs = true
   leader.agent?.terminate()
   await stage.until('the stop begins', () => !leader.server.isWritable)
-  // On Kubernetes a pod that is being deleted is no member any more.
+  // On Kubernetes, a pod that is being deleted no longer counts as a member, which this deletion imitates.
   world.store.tree.delete(`members/${leader.name}`, null)
   await stage.until('another member leads', () => stage.primary !== null, 3000)
   stage.expect(leader.server.postmaster !== null, 'the old postmaster still waits for its archiver')

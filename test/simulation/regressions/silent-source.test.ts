@@ -9,8 +9,8 @@ import type { Host } from '../world/host.ts'
 const COPY_MS = 4000
 
 /**
- * The first leader comes back, diverged or empty, and rewinds or copies from the second. The link between the two is then cut, and the third
- * member becomes the leader.
+ * The first leader comes back with diverged or no data, and runs `tool` against the second leader. The link between the two is then cut, and the
+ * third member becomes the leader.
  */
 async function play(stage: Stage, tool: 'pg_rewind' | 'pg_basebackup'): Promise<void> {
   const { world, leader: first } = stage
@@ -29,7 +29,7 @@ async function play(stage: Stage, tool: 'pg_rewind' | 'pg_basebackup'): Promise<
   )
   await stage.run(500)
   world.network.cutBothWays(first.name, second.name)
-  // As a fast failover does, this moves the lock long before the ttl is over.
+  // The switchover stands in for a fast failover: it moves the lock long before `ttl` has passed.
   requestSwitchover(world, second, third)
   await stage.until('the third member leads', () => stage.primary === third, 10_000)
   await stage.until(
@@ -40,7 +40,7 @@ async function play(stage: Stage, tool: 'pg_rewind' | 'pg_basebackup'): Promise<
 }
 
 for (const tool of ['pg_rewind', 'pg_basebackup'] as const)
-  test(`${tool} from a primary that is cut off is ended when another member leads, and a new copy is made from that member`, async () => {
+  test(`${tool} from a primary that has become unreachable is aborted when another member becomes the leader, and a new copy is taken from that leader`, async () => {
     const { violations, trace } = await perform(
       {
         name: `silent source of ${tool}`,

@@ -43,6 +43,7 @@ async function loseLeader(stage: Stage): Promise<Host> {
   return stage.leader
 }
 
+// The replica in the failed primary's site must win, although the replicas in the other site have a higher `failover_priority`.
 for (const mode of [false, 'quorum'])
   incident(
     `a failover stays in the site, against a higher priority elsewhere (synchronous_mode ${mode})`,
@@ -62,6 +63,7 @@ incident('a failover leaves the site for a replica with more WAL', {}, async (st
   assert.notEqual(siteOf(await loseLeader(stage)), site)
 })
 
+// The synchronous standby is in the other site, and must win against the replica in the failed primary's site.
 incident(
   'a failover leaves the site for the synchronous standby',
   { synchronous_mode: true, synchronous_cross_site: 'remote_only' },
@@ -75,6 +77,7 @@ incident(
 )
 
 let barred = ''
+// The replica in the failed primary's site is preferred, but the DCS refuses it the lock. A replica in the other site must then take over.
 incident(
   'a preferred member that cannot get the lock is not waited for without end',
   {},
@@ -114,6 +117,8 @@ incident('a switchover to a site that lags is refused, although another member c
   repair()
 })
 
+// `synchronous_cross_site` changes to `remote_only` while the other site is down. The standby in the primary's own site must then leave the sync
+// key.
 for (const mode of [true, 'quorum'])
   incident(
     `strict remote_only stops waiting for a voter that turns out to be local (synchronous_mode ${mode})`,

@@ -5,8 +5,8 @@ import { perform, type Stage } from '../scenario.ts'
 import { STORE } from '../store/service.ts'
 
 /**
- * The primary's machine is frozen. The first winner of the election loses the DCS as it names itself in the sync key, and still streams from
- * the old primary.
+ * The primary's machine is frozen. The first winner of the election writes its own name into the sync key as the leader, and loses the DCS at that
+ * moment. It is never promoted, and still streams from the old primary.
  */
 async function play(stage: Stage): Promise<void> {
   const { world, leader: old } = stage
@@ -21,7 +21,7 @@ async function play(stage: Stage): Promise<void> {
       reconnect ??= world.network.cutBothWays(leader, STORE)
   })
   await stage.until('the first winner has lost the DCS', () => reconnect !== undefined, 60_000)
-  // The first winner's member key is still there, so the next winner asks that member.
+  // This frees the lock for a second election. The first winner's member key still exists, so the second winner asks that member for its vote.
   world.store.tree.delete(KEYS.leader, null)
   await stage.run(15_000)
   world.exemptions.allow('resumed writer', world.scheduler.now + 8010)
@@ -42,7 +42,7 @@ async function play(stage: Stage): Promise<void> {
   await stage.settled()
 }
 
-test('a winner that was never promoted is not taken for an old primary that has ended', async () => {
+test('if the sync key names an election winner that was never promoted, the next winner does not mistake it for the stopped old primary, and is not promoted beside the real one', async () => {
   const scenario = {
     name: 'unpromoted',
     config: { synchronous_mode: 'quorum' },

@@ -7,11 +7,11 @@ import { statusIn } from './status.ts'
 const FIRST = Number(process.env['SITE_FIRST'] ?? 1)
 const SEEDS = Number(process.env['SITE_SEEDS'] ?? 6)
 
-test('two sites keep one primary and their rows through a loss, a promotion, the return and the rejoin', async () => {
+test('when the primary site is lost, its partner is promoted, and the lost site returns and rejoins, the simulator finds no split-brain and no lost row that it does not excuse', async () => {
   const reached = new Set<string>()
   const watch = async ({ step, site }: Drill.Moment): Promise<void> => {
     if (step !== 'held') return
-    // A member that has just booted has read no member key yet.
+    // A member that has just booted has not read the member keys yet, so the test waits before it asks for `status`.
     await site.run(30_000)
     const state = await statusIn(site)
     assert.match(state?.verdict.sentence ?? '', /may have been promoted/)
@@ -28,13 +28,16 @@ test('two sites keep one primary and their rows through a loss, a promotion, the
     assert.ok(reached.has(one), `no seed has reached '${one}'`)
 })
 
-/** How many seeds are tried. A change of the simulator can alter which seed finds a mutant, so the search begins at the last known one and goes on. */
+/**
+ * How many seeds are tried for each mutant. The search begins at `firstSeed`, which found the mutant last time, and goes on because a change of the
+ * simulator can alter which seed finds it.
+ */
 const SEARCHED = 100
 const FINDING = 'src/ha/site/partner-finding.js'
 
 const MUTANTS: readonly (readonly [name: string, firstSeed: number, invariant: string, Edit])[] = [
   [
-    'a returning site is never closed',
+    'a lost site that returns after its partner was promoted is never closed',
     1,
     'one writable primary',
     ['src/ha/site/site.js', 'if (closure)', 'if (false)'],
@@ -46,18 +49,23 @@ const MUTANTS: readonly (readonly [name: string, firstSeed: number, invariant: s
     [FINDING, 'isHarmless ?', 'true ?'],
   ],
   [
-    'only a primary of the partner site counts as proof of a promotion',
+    'a returning site ignores a standby of its partner site that is on a later timeline',
     6,
     'one writable primary',
     [FINDING, 'history.timeline > own.reserved', 'false'],
   ],
   [
-    "a returning site takes writes although its partner's timeline began before its own",
+    'a returning site takes writes although its partner has a primary on a timeline that forked earlier than its own',
     3,
     'one writable primary',
     [FINDING, 'hasLeftFirst(source, own, own.followed)', 'false'],
   ],
-  ['a rejoin keeps no data', 1, 'no acknowledged row lost', ['src/ha/site/rejoin-plan.js', 'f.hasData ?', 'false ?']],
+  [
+    'a rejoining site does not set its old data directories aside',
+    1,
+    'no acknowledged row lost',
+    ['src/ha/site/rejoin-plan.js', 'f.hasData ?', 'false ?'],
+  ],
 ]
 
 for (const [name, firstSeed, invariant, edit] of MUTANTS) {

@@ -6,7 +6,7 @@ import { INCIDENTS, playSiteIncident } from './other-site.ts'
 const FIRST = Number(process.env['SITE_FIRST'] ?? 0)
 const SEEDS = Number(process.env['SITE_SEEDS'] ?? INCIDENTS.length)
 
-test('status says only what is true about the other site, and its advice ends each incident', async () => {
+test('in simulated incidents of two sites, "status" says nothing false about the other site, and following its advice ends each incident', async () => {
   const judged = new Set<string>()
   for (let seed = FIRST; seed < FIRST + SEEDS; seed++) {
     const night = await playSiteIncident(seed)
@@ -33,7 +33,7 @@ const LIES: readonly (readonly [string, RegExp, (report: OtherSiteReport) => Oth
 ]
 
 for (const [name, found, lie] of LIES)
-  test(`the simulator's check of status notices a report that ${name}`, async () => {
+  test(`the simulator detects a falsified report about the other site that ${name}`, async () => {
     const { wrong } = await playSiteIncident(INCIDENTS.indexOf('the standby site is lost'), lie)
     assert.match(wrong.join('\n'), found)
   })

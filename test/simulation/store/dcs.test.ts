@@ -11,7 +11,10 @@ import { createSimDcs } from './dcs.ts'
 import { StoreService } from './service.ts'
 import { REAL_STORES, type StoreStyle } from './styles.ts'
 
-/** The virtual DCS must keep the contract of the real adapters, because members rely on whatever it allows. */
+/**
+ * The variants of the simulated DCS. Each must pass the same contract tests as the real DCS adapters, because the simulated agents rely on that
+ * contract.
+ */
 const STYLES: Readonly<Record<string, StoreStyle>> = {
   'virtual store, shared sessions': { sessions: 'shared', tellsAll: true, watchDelayMs: 5 },
   'virtual store, a session per key': { sessions: 'per-key', tellsAll: true, watchDelayMs: 5 },
@@ -55,7 +58,7 @@ for (const [name, style] of Object.entries(STYLES)) {
   })
 }
 
-/** The contract tests only wait, so virtual time has to advance by itself, a little with each turn of the event loop. */
+/** The contract tests sleep on the simulated clock but never advance it. This advances it continuously in the background, 1 ms at a time. */
 function keepTimeGoing(scheduler: Scheduler): void {
   const end = new AbortController()
   const turn = async (): Promise<void> => {

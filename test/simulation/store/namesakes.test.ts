@@ -14,7 +14,10 @@ import { REAL_STORES, type RealStore } from './styles.ts'
 
 const TTL_MS = 30_000
 
-/** Agents that are all named `a`. A cycle renews the lock if the view shows it as theirs, and publishes the member key. */
+/**
+ * Sets up a simulated DCS for agents that are all named `a`. In each cycle, an agent takes the lock if it is free, renews it if it names `a`, and
+ * publishes its member key.
+ */
 function namesakes(kind: RealStore) {
   const scheduler = new Scheduler()
   const rng = new Rng(kind)
@@ -31,7 +34,7 @@ function namesakes(kind: RealStore) {
     const data = { conn_url: `postgres://${address}:5432/postgres`, api_url: `http://${address}:8008/patroni` }
     return {
       dcs,
-      /** @returns whether it leads */
+      /** @returns whether this agent has the leader lock after the cycle */
       async cycle(): Promise<boolean> {
         await clock.sleep(1000, signal)
         const read = await dcs.load(budget())
@@ -58,7 +61,7 @@ function namesakes(kind: RealStore) {
 }
 
 for (const kind of ['etcd3', 'raft', 'etcd', 'consul', 'zookeeper'] as const) {
-  test(`${kind}: an agent whose name an agent at another address has taken does not lead until that other agent is gone`, async () => {
+  test(`${kind}: when a second agent with the same name starts at another address, the first agent does not lead until the second is gone`, async () => {
     const { agent, budget, run, pass } = namesakes(kind)
     await run(async () => {
       const [first, second] = [agent('192.0.2.1'), agent('192.0.2.2')]
@@ -85,9 +88,9 @@ for (const kind of ['etcd3', 'raft', 'etcd', 'consul', 'zookeeper'] as const) {
   })
 }
 
-/** Version 2 of etcd's API has no sessions that could tell such agents apart. */
+/** `etcd` (API version 2) is left out, because it has no sessions that could tell two agents with the same name and addresses apart. */
 for (const kind of ['etcd3', 'raft', 'consul', 'zookeeper'] as const) {
-  test(`${kind}: of two agents with the same addresses, the later one steps down in its second cycle`, async () => {
+  test(`${kind}: of two agents with the same name and addresses, the one that started later stops leading in its second cycle`, async () => {
     const { agent, run } = namesakes(kind)
     await run(async () => {
       const [original, clone] = [agent('192.0.2.1'), agent('192.0.2.1')]

@@ -5,7 +5,7 @@ import { StoreTree } from './tree.ts'
 
 const never = (): boolean => false
 
-test('a session ends exactly when its time is over, and its keys go with it', async () => {
+test('a session of the simulated DCS ends exactly one TTL after its last renewal, and its keys are deleted with it', async () => {
   const scheduler = new Scheduler()
   const tree = new StoreTree(scheduler)
   const events: string[] = []
@@ -20,7 +20,7 @@ test('a session ends exactly when its time is over, and its keys go with it', as
   assert.deepEqual(events, ['0 leader created', '1600 leader deleted'])
 })
 
-test('a lagging reader sees the past, but at least what it wrote itself', async () => {
+test('a lagging reader sees an earlier state of the keys, but never one from before its own last write', async () => {
   const scheduler = new Scheduler()
   const tree = new StoreTree(scheduler)
   tree.put('x', 'one', null, null)
@@ -34,7 +34,7 @@ test('a lagging reader sees the past, but at least what it wrote itself', async 
   assert.equal(tree.past(0, 0).get('x')?.text, 'three')
 })
 
-test('a backup brings old values and old versions back, and its sessions live for a full time again', async () => {
+test('restoring a backup brings its keys back, and gives their sessions a full TTL again', async () => {
   const scheduler = new Scheduler()
   const tree = new StoreTree(scheduler)
   tree.refresh('a', 1000)

@@ -5,7 +5,7 @@ import { type Plant, UpgradeWorld } from './world.ts'
 
 useLightAbortSignals()
 
-test('in ten hours of cutovers and faults, the two clusters never both take writes, no row is missing, and one takes writes again in time', async () => {
+test('in ten simulated hours of cutovers and faults, the old and the new cluster never both accept writes, no row is missing, and every outage ends within its time limit', async () => {
   let moves = 0
   for (let seed = 1; seed <= 60; seed += 1) {
     const { checks } = await new UpgradeWorld(String(seed)).run()
@@ -16,16 +16,20 @@ test('in ten hours of cutovers and faults, the two clusters never both take writ
 })
 
 const PLANTS: readonly (readonly [without: string, violation: string, Plant])[] = [
-  ['compare-and-set', 'both sides are open', { ignoresVersions: true }],
+  ['the compare-and-set on the upgrade record', 'both sides are open', { ignoresVersions: true }],
   ['agents that check for an abandoned cutover by themselves', 'no side is open in time', { agentsOnlyAnswer: true }],
   ['the wait for the subscriber to catch up', 'rows are missing', { server: { laggards: async () => null } }],
-  ['the check for a new leader', 'rows are missing', { server: { hasNewLeader: async () => false } }],
+  [
+    'the check that neither cluster has had a failover',
+    'rows are missing',
+    { server: { hasNewLeader: async () => false } },
+  ],
   ['the start position of the reverse replication', 'rows come back', { server: { followFrom: async () => {} } }],
   ['the copy of sequences', 'a number is drawn twice', { server: { setSequences: async () => {} } }],
 ]
 
 for (const [without, violation, plant] of PLANTS)
-  test(`without ${without}, ${violation}`, async () => {
+  test(`without ${without}, the upgrade simulation reports the violation "${violation}"`, async () => {
     for (let seed = 1; seed <= 2000; seed += 1)
       if ((await new UpgradeWorld(String(seed), plant).run()).checks.violations.has(violation)) return
     assert.fail('the checks do not notice it')

@@ -14,7 +14,9 @@ import { USUAL_TEMPO } from '../surroundings.ts'
 import { type Lab, type Name, postgresContract } from './rules.ts'
 
 const LIMIT_MS = 120_000
-/** How long `linger` waits: two rounds of `wal_retrieve_retry_interval`, and less than the time between two WAL segments. */
+/**
+ * How long `linger` waits. It covers two rounds of `wal_retrieve_retry_interval`, and is shorter than the interval at which the model archives WAL.
+ */
 const LINGER_MS = 11_000
 const SEGMENT_REST_BYTES = 10_000
 const SLOW_REPLAY_MS = 60_000
@@ -77,7 +79,7 @@ async function openLab(): Promise<Lab> {
       return { end, isAcknowledged: () => isAcknowledged }
     },
     async archive(name) {
-      // The model has no segments, so filler stands for the unused rest of this one.
+      // The model has no WAL segments. This commit stands for the unused rest of the segment, which `pg_switch_wal()` skips on a real server.
       running(name).commits.commit(SEGMENT_REST_BYTES, () => {})
       await pass(10)
       const before = running(name).archivedSegments

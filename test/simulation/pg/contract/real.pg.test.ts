@@ -18,7 +18,7 @@ async function openLab(): Promise<Lab> {
   const primary = await newCluster()
   const archive = join(primary.root, 'archive')
   await mkdir(archive)
-  // Without background activity an idle server writes no WAL, and a standby's minimum recovery point stays where it is.
+  // Autovacuum and the background writer are off, so that an idle server writes no WAL and a standby's minimum recovery point stays where it is.
   await primary.configure(`archive_mode = on
 archive_command = 'cp %p ${archive}/.%f && mv ${archive}/.%f ${archive}/%f'
 wal_retrieve_retry_interval = ${RETRY_MS}
@@ -47,7 +47,7 @@ bgwriter_lru_maxpages = 0
   const lab: Lab = {
     start: (name) => servers[name].start(),
     async startWithSlowReplay(name) {
-      // The delay applies from the minimum recovery point on.
+      // PostgreSQL applies this delay only to the WAL after the minimum recovery point, so the standby still opens for connections.
       await set(name, { recovery_min_apply_delay: '1h' })
       await lab.start(name)
       return () => set(name, { recovery_min_apply_delay: '0' })
@@ -73,7 +73,7 @@ bgwriter_lru_maxpages = 0
       let isAcknowledged = false
       servers[name].sql('INSERT INTO t DEFAULT VALUES').then(
         () => (isAcknowledged = true),
-        // The server has ended meanwhile.
+        // The INSERT fails if the server is stopped while it waits. The commit then stays unacknowledged.
         () => {},
       )
       const waits = "SELECT count(*) > 0 FROM pg_stat_activity WHERE wait_event = 'SyncRep'"

@@ -3,11 +3,11 @@ import { test } from 'node:test'
 import { hunt, worldWith } from './planted.ts'
 import { PLANTS } from './plants.ts'
 
-/** The same duration as in `npm run lab -- sim-raft`. */
+/** How long each seed injects faults. It equals the default of `npm run lab -- sim-raft`. */
 const TURBULENT_MS = 60_000
 
 for (const plant of PLANTS) {
-  test(`planted in Raft: ${plant.name}: the simulation finds it within ${plant.seeds} seeds`, async (t) => {
+  test(`the Raft simulation finds this deliberate bug within ${plant.seeds} seeds: ${plant.name}`, async (t) => {
     const { World, remove } = await worldWith(plant)
     t.after(remove)
     const found = await hunt(World, plant.seeds, TURBULENT_MS)
