@@ -35,8 +35,8 @@ export interface RunRequest {
   /** `member cloned` is among the faults. */
   readonly hasClones?: boolean
   /**
-   * How many drills follow the hours of random faults. In each, the primary is lost and more faults hit the recovery. If there are any,
-   * `LAST_DRILLS` follow them.
+   * How many times, after the hours of random faults, the primary is lost and further faults hit the recovery. Unless this is 0, the scripted faults
+   * of `LAST_DRILLS` run afterwards.
    */
   readonly recoveries?: number
 }
@@ -48,12 +48,12 @@ export interface RunResult {
   readonly faults: readonly PlannedFault[]
   readonly promotions: number
   readonly rows: number
-  /** How often an operator had to say which copy of the data counts. */
+  /** How often the simulated DBA had to request a manual failover, because the members elected no leader by themselves. */
   readonly orders: number
   readonly longestOutageMs: number
   readonly trace: readonly string[]
   readonly configuration: string
-  /** Labels for the kind of cluster, which the totals count. */
+  /** Labels that describe the cluster's configuration. The summary of a long run counts the seeds by label. */
   readonly traits: readonly string[]
   readonly coverage: Coverage
 }
@@ -62,10 +62,10 @@ const STRETCH_MS = 600_000
 const MEAN_MS = 50_000
 const CHECKPOINT_MEAN_MS = 200_000
 const DRILL_CHANCE = 0.5
-/** Random faults reach these states rarely or never. */
+/** Scripted faults that end a run. They reach states that random faults reach rarely or never. */
 const LAST_DRILLS = [faultDuringRewind, restoreByHand, promoteByHand]
 
-/** Runs one history. It repeats ten minutes of faults, after which all faults end and the cluster must recover. */
+/** Simulates one seed, in rounds of ten minutes of random faults. After each round all faults end, and the cluster must recover. */
 export async function runSeed(request: RunRequest): Promise<RunResult> {
   const rng = new Rng(`swarm/${request.seed}`)
   const { options: drawn, kinds: usual } = swarm(rng, request.seed, request)
@@ -115,7 +115,7 @@ export async function runSeed(request: RunRequest): Promise<RunResult> {
   return result
 }
 
-/** @returns how often an operator had to say which copy of the data counts */
+/** Runs the scripted faults that `recoveries` asks for. @returns how many manual failovers the simulated DBA had to request */
 async function drillRecoveries(world: World, { seed, recoveries = 0 }: RunRequest): Promise<number> {
   let orders = 0
   const drills = Array.from({ length: recoveries }, () => faultsDuringRecovery)
@@ -152,7 +152,7 @@ async function endure(
   putRight(world)
 }
 
-/** @returns how often an operator had to say which copy of the data counts */
+/** Reports a violation unless the cluster becomes healthy in time. @returns how many manual failovers the simulated DBA had to request */
 async function mustHeal(world: World, boundMs: number): Promise<number> {
   world.trace.add('world', '--- all faults are over')
   const isWhole = (): Promise<boolean> => untilWithReinit(world, () => illness(world) === null, boundMs)

@@ -11,15 +11,15 @@ import type { Host } from './world/host.ts'
 import type { WorldOptions } from './world/options.ts'
 import { World } from './world/world.ts'
 
-/** One incident, step by step, and the guard without which it ends badly. */
+/** A scripted incident, and the safeguard (`guard`) without which it breaks an invariant. */
 export interface Scenario {
-  /** A sentence that says what happens. */
+  /** A sentence that says what happens. By default it is also the seed of the simulation. */
   readonly name: string
   readonly members?: readonly string[]
   readonly tags?: Readonly<Record<string, Tags>>
   readonly config?: JsonObject
   readonly options?: Partial<WorldOptions>
-  /** The filters between the code and its ports that apply with and without the guard. */
+  /** Filters between the agent and its ports. They apply both with and without the safeguard. */
   readonly filters?: Partial<Filters>
   /** The name of the safeguard that keeps this incident harmless, and the way to disable it. */
   readonly guard: {
@@ -31,7 +31,7 @@ export interface Scenario {
 
 export const FAST: JsonObject = { ttl: 20, loop_wait: 5, retry_timeout: 5 }
 
-/** The world of a scenario, with shorthands for it. */
+/** The simulated world in which a scenario plays, with helpers to inspect it and to wait. */
 export class Stage {
   readonly world: World
   readonly scene: Scene

@@ -1,6 +1,9 @@
 import { type RunRequest, type RunResult, runSeed } from './run.ts'
 
-/** Leaves out faults as long as the same invariant is still broken: first halves, then quarters, then one by one. */
+/**
+ * Minimizes a failing run. It leaves out faults as long as the same invariant still breaks: first half of them at a time, then quarters, and so on
+ * down to single faults.
+ */
 export async function shrink(failed: RunResult, request: RunRequest, budgetRuns: number): Promise<RunRequest> {
   let without = new Set(request.without)
   let kept = failed.faults.map((fault) => fault.index)

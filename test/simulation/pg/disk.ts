@@ -3,7 +3,7 @@ import type { Process } from '../engine/process.ts'
 /** The disk of one server. It is healthy, slow by a factor, or hung. While it hangs, everything that waits for it is blocked. */
 export class Disk {
   factor = 1
-  /** What each fsync takes in addition. Reads stay fast. */
+  /** The extra time that each fsync takes. It does not slow down reads. */
   syncMs = 0
   #hung = false
   #waiting: (() => void)[] = []
@@ -26,7 +26,7 @@ export class Disk {
     this.io(process, ms + this.syncMs / this.factor, then)
   }
 
-  /** Runs `then` in the process when work of `ms` on a healthy disk is done. */
+  /** Simulates disk work that takes `ms` on a healthy disk, and then runs `then` in `process`. */
   io(process: Process, ms: number, then: () => void): void {
     if (this.#hung) {
       this.#waiting.push(() => this.io(process, ms, then))

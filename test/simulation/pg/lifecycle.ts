@@ -60,7 +60,7 @@ export class SimLifecycle implements ServerLifecycle {
   async adopt(signal: AbortSignal): Promise<void> {
     const { server } = this.#local
     const takeRole = (role: Role): void => {
-      // A real agent finds the note that its predecessor wrote with the promotion request.
+      // A real agent learns this from a marker that the previous agent wrote when it requested the promotion. The model asks the postmaster instead.
       const wasToldToPromote = server.postmaster?.isPromoting === true
       this.#postgres.becomes(adoptedRole({ role, isAlive: server.postmaster !== null, wasToldToPromote }))
     }
@@ -135,7 +135,7 @@ export class SimLifecycle implements ServerLifecycle {
     const hook = beforeSignal ? { beforeSignal } : {}
     const stop: StopRequest = { mode: 'fast', checkpoint: true, limitMs: null, stallLimitMs, forRestart: true, ...hook }
     const mayStart = (await this.stop(stop, signal)) === 'stopped' && !launch.cancelled
-    // A promotion that ends during the stop removes the signal file, and the real adapter writes it again.
+    // A promotion that completes during the stop removes standby.signal. Like the real adapter, this writes the file again before the start.
     const { files } = this.#local.server
     if (mayStart && files && request.role !== undefined) files.standbySignal = true
     const outcome = mayStart ? await this.start(request, callback, signal, launch) : 'failed'

@@ -34,7 +34,7 @@ export class ReplicationLink {
     return this.#heardAt
   }
 
-  /** Sends the WAL that the standby lacks, unless a message is already in flight. */
+  /** Sends the WAL that the standby lacks, unless a message is already in flight. @param force sends a keepalive even if no WAL is missing */
   pump(force = false): void {
     if (this.state === 'closed' || this.#inFlight || this.upstream.server.portBlocked) return
     const { files, process, server } = this.upstream
@@ -78,7 +78,7 @@ export class ReplicationLink {
     this.#inFlight = false
     this.#heardAt = this.upstream.server.around.scheduler.now
     if (target > this.flushLsn) this.flushLsn = target
-    // A WAL sender has caught up when it has once sent everything, however slowly its standby flushes.
+    // PostgreSQL shows a WAL sender as `streaming` once it has sent all WAL for the first time, however slowly its standby flushes.
     this.state = 'streaming'
     this.upstream.commits.check()
     this.pump()

@@ -16,13 +16,13 @@ import type { DataFiles } from './data.ts'
 import type { PgServer } from './server.ts'
 import type { SimSql } from './sql.ts'
 
-/** Gives a virtual server the `synchronous_standby_names` that the real rules choose, where the real gate allows a write. */
+/** Sets `synchronous_standby_names` on a simulated server. The agent's real code chooses the value, and decides whether the files may be written. */
 export class ManagedNames {
   readonly #server: PgServer
   readonly #settings: () => ClusterSettings
   readonly #sql: Pick<SimSql, 'noteNamesEmptied'>
   #written: string | null = null
-  /** A standby was adopted, and this agent has not written its files yet. */
+  /** This agent found a standby already running, and has not written that standby's configuration files yet. */
   isInherited = false
   chosen: ManagedSyncNames = undefined
   hasOtherStandbys = false
@@ -33,7 +33,7 @@ export class ManagedNames {
     this.#settings = settings
   }
 
-  /** The model has no recovery target. */
+  /** Whether a DBA is running a recovery by hand. The model has no recovery targets, so `hasTarget` is always false. */
   isInManualRecovery(): boolean {
     const { files, postmaster } = this.#server
     return isManualRecovery({
@@ -47,7 +47,7 @@ export class ManagedNames {
     })
   }
 
-  /** In the model a request stays visible until the promotion has ended. */
+  /** Whether a DBA has promoted the server by hand. In the model, a promotion request stays visible until the promotion has ended. */
   isPromotedByHand(): boolean {
     const { files, postmaster } = this.#server
     const isRequested = postmaster?.isPromoting === true && postmaster.inRecovery
@@ -55,14 +55,17 @@ export class ManagedNames {
     return isPromotedByHand({ isRequested, hasLeftRecovery }, this.#settings().paused)
   }
 
-  /** Writes only if the files have another value. */
+  /** Writes `synchronous_standby_names` only if the configuration files have a value other than the wanted one. */
   reconcile(believed: Role): void {
     const { files } = this.#server
     const names = files && this.#wanted(files, believed)
     if (names !== files?.synchronousStandbyNames) this.write(believed, names === this.#written ? 'repair' : 'change')
   }
 
-  /** Reloads a running server if the value changes. A write of all files takes the recovery settings out of postgresql.auto.conf. */
+  /**
+   * Writes the wanted `synchronous_standby_names`, and reloads a running server if the value changes. If all configuration files are written, a DBA's
+   * `restore_command` is removed from postgresql.auto.conf, as the real agent would remove it.
+   */
   write(believed: Role, reason: WriteReason): void {
     const { files, postmaster } = this.#server
     const scope = writeScope(reason, { isPaused: this.#settings().paused, isManualRecovery: this.isInManualRecovery() })

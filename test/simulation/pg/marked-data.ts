@@ -3,14 +3,21 @@ import { judgeInterruption } from '../../../src/postgres/core/rewind-outcome.ts'
 import { type StartVerdict, startVerdict } from '../../../src/postgres/core/start-verdict.ts'
 import type { PgServer } from './server.ts'
 
-/** A simulated pg_rewind changes files from its first step, and writes its label with its last. `null`: none was interrupted. */
+/**
+ * Judges the data directory after an interrupted pg_rewind. A simulated pg_rewind changes files from its first step on, and writes backup_label only
+ * in its last step.
+ * @returns `null` if no rewind was interrupted
+ */
 export function rewindState({ files }: PgServer): ReturnType<typeof judgeInterruption> | null {
   if (!files?.damaged) return null
   const { isSameBoot } = files.damaged
   return judgeInterruption({ isSameBoot, hasChangedFiles: true, hasBackupLabel: false, clusterState: files.state })
 }
 
-/** A simulated copy appears at once, so only a rewind leaves marked data. */
+/**
+ * Decides what to do with a data directory that is marked as unfinished. In the model only pg_rewind leaves one, because a base backup appears all at
+ * once.
+ */
 export function stepForDamaged(
   server: PgServer,
   replacements: Replacements,

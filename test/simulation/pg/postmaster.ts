@@ -21,12 +21,12 @@ export class Postmaster {
   readonly server: PgServer
   readonly files: DataFiles
   readonly process: Process
-  /** As PostgreSQL prints it. */
+  /** The value of `pg_postmaster_start_time()`. */
   readonly startTime: string
   phase: 'starting' | 'ready' | 'stopping' | 'ended' = 'starting'
   inRecovery: boolean
   replayLsn: Lsn
-  /** It has replayed the WAL that was on its disk at the start. Only then does it start a WAL receiver, or end a promotion. */
+  /** Whether the server has replayed the WAL that was on its disk at the start. Only then does it start a WAL receiver or complete a promotion. */
   hasReplayedLocalWal = false
   replayPaused = false
   /** Fault: only the postmaster hangs, and its process state does not show it. Open sessions keep working. */
@@ -198,7 +198,8 @@ export class Postmaster {
     const { files, server } = this
     const { branch, lsn: end } = files.position
     if (branch.owner !== server.host || branch.end !== end) {
-      // Another server wrote this branch, or the branch goes on beyond this position. The server forks it under the same timeline number.
+      // The server opens as a primary without a promotion, although another server wrote this timeline or the timeline continues beyond this
+      // position. Its new WAL therefore forms a second branch with the same timeline number.
       const beside: Branch = {
         ...branch,
         owner: server.host,
@@ -296,7 +297,7 @@ export class Postmaster {
     })
   }
 
-  /** Walsenders live until their standbys confirmed the shutdown checkpoint, or until their time-out. */
+  /** Ends the postmaster once each standby has confirmed the shutdown checkpoint or its WAL sender has timed out, unless the archiver hangs. */
   #endWhenSent(): void {
     const open = [...this.links.values()].some((link) => link.flushLsn < this.files.position.lsn)
     if (!open && !this.server.archiverHangs) this.process.after(5, () => this.end())

@@ -37,7 +37,7 @@ export function simProbes(local: Local): ServerProbes {
     testDisk: () => disk.start(),
     isDiskTestPending: () => disk.isRunning,
     testConnection: () => connection.start(),
-    // The model has no fault that refuses logins alone.
+    // This probe does nothing, because the model has no fault in which connections work but logins fail.
     testLogin: () => {},
     accepts: (host, _port, signal) =>
       callWorld<boolean>(
@@ -47,7 +47,7 @@ export function simProbes(local: Local): ServerProbes {
         () => false,
         (finish) => {
           const other = around.servers.get(host)
-          // The kernel accepts for a frozen postmaster too.
+          // The kernel accepts a TCP connection even while the postmaster is frozen.
           if (other && !other.portBlocked && around.network.isOpenBothWays(server.host, host))
             around.scheduler.after(1, () => finish(other.postmaster !== null))
         },

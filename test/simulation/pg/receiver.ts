@@ -24,7 +24,7 @@ export class WalReceiver {
   link: ReplicationLink | null = null
   /** pg_last_wal_receive_lsn(): zero until something was streamed since this start. WAL from the archive does not count. */
   receivedLsn = ZERO_LSN
-  /** Why it does not stream, as PostgreSQL would log it. */
+  /** Why the standby does not stream, as PostgreSQL would log it. */
   lastError: string | null = null
 
   constructor(postmaster: Postmaster) {
@@ -43,7 +43,7 @@ export class WalReceiver {
     this.link?.close()
   }
 
-  /** `primary_conninfo` was reloaded. */
+  /** Is called after a reload. Reconnects if `primary_conninfo` or the use of a slot has changed. */
   reconfigured(): void {
     const { upstream, usesSlot } = this.#postmaster.files
     if (!this.#running || (upstream === this.#target && usesSlot === this.#usesSlot)) return
@@ -65,7 +65,8 @@ export class WalReceiver {
   #append(branch: Branch, end: Lsn): void {
     const { files, server } = this.#postmaster
     const { now } = server.around.scheduler
-    // The model keeps the minimum recovery point on the timeline of the end of WAL.
+    // When the WAL switches to a new timeline, the model moves the minimum recovery point to the end of WAL, so that both are always on the same
+    // timeline.
     if (branch !== files.position.branch) files.minRecoveryLsn = end
     else if (now - this.#restartpointAt >= RESTARTPOINT_MS) {
       this.#restartpointAt = now
@@ -120,7 +121,7 @@ export class WalReceiver {
     })
   }
 
-  /** The startup process asks the archive when it has replayed all that it has, before each attempt to stream. */
+  /** Restores WAL from the archive. PostgreSQL's startup process does so before each attempt to stream, once it has replayed all local WAL. */
   #restore(): void {
     const { files, server, replayLsn } = this.#postmaster
     if (replayLsn < files.position.lsn || server.disk.isHung) return
@@ -130,7 +131,10 @@ export class WalReceiver {
     this.#append(end.branch, end.lsn)
   }
 
-  /** Why streaming cannot begin. PostgreSQL knows timelines by their numbers only. */
+  /**
+   * Why streaming from `upstream` cannot begin, or `null`. Like PostgreSQL, this compares timelines only by number, so it does not refuse a different
+   * history with the same number.
+   */
   #obstacle(upstream: Postmaster): string | null {
     if (upstream.phase !== 'ready') return 'the database system is starting up'
     const { files, server } = this.#postmaster

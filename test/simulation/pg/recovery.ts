@@ -27,7 +27,7 @@ export function simRecovery(local: Local, postgres: LocalServer, dataDirectory: 
     unfinished: {
       isMarked: async () => Boolean(server.files?.damaged),
       settle: async (replacements) => (stepForDamaged(server, replacements, false) === 'leave' ? 'rewind' : null),
-      // As on a real disk, only the marker shows that a rewind is half done.
+      // As on a real disk, only the agent's marker file shows that a rewind was interrupted.
       isHalfRewound: async () =>
         Boolean(server.files?.damaged) && stepForDamaged(server, 'hands off', false) !== 'forget the marker',
       giveUpRewind: () => dataDirectory.moveAside().then(() => true),
@@ -132,7 +132,7 @@ async function rewind(
   if (refusal) return refusal
   const wasHalfDone = Boolean(files?.damaged)
   const failure = await pgRewind(local, upstream, signal)
-  // A simulated pg_rewind that does its work replaces the files.
+  // A simulated pg_rewind that has rewound anything replaces the `files` object. That stands for the backup_label that a real one writes.
   const ended = { wasHalfDone, hasBackupLabel: local.server.files !== files }
   if (failure === null) return judgeCompletion(ended, removal) ?? { outcome: { kind: 'done' } }
   const { reason, isOutage } = failure

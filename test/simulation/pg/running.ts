@@ -5,7 +5,7 @@ import { overdueStart, startLimitMs } from '../../../src/postgres/core/start-rol
 import type { Limit } from '../engine/call.ts'
 import { askServer, type Local, waitUntil } from './context.ts'
 
-/** Launches the server with the files as they are and waits for it. */
+/** Launches the server with the files as they are, and waits until it accepts connections or the wait ends. */
 export async function startServer(
   local: Local,
   timeoutMs: number | null,
@@ -41,7 +41,8 @@ export async function promoteServer(
   begins: Timeline,
 ): Promise<boolean> {
   const { server, clock } = local
-  // PostgreSQL skips the timeline numbers in between, because history files exist for them.
+  // The new timeline must get the number `begins`. A real agent makes PostgreSQL skip the lower numbers by writing placeholder history files for
+  // them.
   if (server.files) server.files.newestTimeline = timeline(Math.max(server.files.newestTimeline, begins - 1))
   server.postmaster?.promote()
   return waitUntil(local, () => server.isWritable, { signal, deadline: later(clock.now(), waitMs) })

@@ -8,7 +8,7 @@ import type { PgSurroundings } from './surroundings.ts'
 /** PostgreSQL on one host: its files, its disk and, while it runs, a postmaster. It knows nothing about agents. */
 export class PgServer {
   readonly host: string
-  /** Its `application_name` and the name of its slot. Only a clone's differs from its host. */
+  /** The member's name, which is also its `application_name` and its slot's name. It differs from `host` only for a cloned member. */
   readonly member: string
   readonly disk = new Disk()
   files: DataFiles | null = null
@@ -22,23 +22,26 @@ export class PgServer {
   /** `false`: pg_rewind cannot be used, so the member takes a new copy instead. */
   canRewind = true
   removal: RemovalSettings = { removeOnRewindFailure: true, removeOnDivergedTimelines: true }
-  /** Fault: the disk of the data directory is unmounted for a while. This holds the files that are on it. */
+  /** Fault: the disk of the data directory is unmounted for a while. This field keeps that disk's files until it is mounted again. */
   unmounted: { readonly files: DataFiles | null } | null = null
   /** Fault: replay is delayed by this time. */
   replayDelayMs = 0
   /** Fault: no packet of another host reaches the port of PostgreSQL. The agents still reach each other. */
   portBlocked = false
-  /** Clients are not affected by `portBlocked`. */
+  /** The clients run on the server's own host, so `portBlocked` does not affect them. */
   hasLocalClients = false
   /** Fault: every connection slot is taken, the agent's too. Open sessions go on. */
   connectionsFull = false
   /** Fault: the disk probe cannot run. */
   diskProbeBroken = false
-  /** The slots that its agent keeps here. Only a standby refuses a member that has no slot. `null`: the server has no agent yet. */
+  /**
+   * The replication slots that the agent keeps on this server. The model checks them only on a standby: a primary never refuses a replica for a
+   * missing slot. `null`: the server has no agent yet.
+   */
   standbySlots: ReadonlySet<string> | null = null
-  /** It has a `restore_command`, if there is an archive. */
+  /** Whether the server has a `restore_command`. It has no effect in a simulation without an archive. */
   restoresFromArchive = true
-  /** The server admits only clients from hosts that have the same passwords. */
+  /** A label that stands for this host's passwords. The server refuses logins from hosts with another label. */
   passwords = 'first'
   clientStatements = 0
   readonly around: PgSurroundings
@@ -58,12 +61,12 @@ export class PgServer {
     return postmaster !== null && postmaster.phase === 'ready' && !postmaster.inRecovery
   }
 
-  /** Where it looks for WAL while it does not stream. */
+  /** The archive from which the server restores WAL while it does not stream. */
   get restoreSource(): Archive | null {
     return this.restoresFromArchive ? this.around.archive : null
   }
 
-  /** @returns false when there is nothing to start */
+  /** @returns false if the server is already running or has no data directory */
   launch(): boolean {
     if (this.postmaster !== null || this.files === null) return false
     this.postmaster = new Postmaster(this, this.files)

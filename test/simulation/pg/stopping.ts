@@ -24,7 +24,11 @@ interface Stop {
   readonly signal: AbortSignal
 }
 
-/** Carries out `stop-plan.ts` on a virtual server. @param begins is called after the CHECKPOINT @returns whether no postmaster is left */
+/**
+ * Stops a simulated server, following the real decisions of `stop-plan.ts`.
+ * @param begins is called after the CHECKPOINT that precedes the stop
+ * @returns whether no postmaster is left
+ */
 export async function stopServer(stop: Stop, begins: () => void): Promise<boolean> {
   const { local, request, signal } = stop
   const { postmaster } = local.server
@@ -71,7 +75,10 @@ async function firstOf<T>(parent: AbortSignal, ...tasks: readonly ((over: AbortS
   }
 }
 
-/** A text that changes while the server can work. A slow disk still makes progress. */
+/**
+ * A value that changes between calls while the server makes progress, even on a slow disk. It is constant while the disk hangs or the server is
+ * frozen.
+ */
 function workMark({ local }: Stop, postmaster: Postmaster): string {
   return local.server.disk.isHung || postmaster.process.isFrozen ? 'stuck' : String(local.clock.now())
 }
@@ -81,7 +88,7 @@ async function nextLook({ local }: Stop, over: AbortSignal): Promise<boolean> {
   return !over.aborted
 }
 
-/** @returns whether the CHECKPOINT was given up */
+/** Runs the CHECKPOINT that precedes a stop. @returns whether it was abandoned because it stalled or exceeded `checkpointLimitMs` */
 function checkpointHangs(stop: Stop, postmaster: Postmaster): Promise<boolean> {
   const { local, request } = stop
   const { limitMs, stallLimitMs = null, checkpointLimitMs } = request
@@ -126,7 +133,7 @@ async function shutDownInOrder(
   }
   const limit = limitMs === null ? [] : [(over: AbortSignal) => pause(local, limitMs, over)]
   await firstOf(stop.signal, toTheEnd, (over) => watchStop(stop, postmaster, isSuspect, over), ...limit)
-  // The hook may be releasing the lock.
+  // The callback `onShutdownCheckpoint` may still be releasing the leader lock.
   await offered
 }
 
@@ -161,7 +168,7 @@ async function watchStop(stop: Stop, postmaster: Postmaster, isSuspect: boolean,
   }
 }
 
-/** A simulated WAL sender never holds up the shutdown checkpoint. */
+/** The phase that the shutdown has reached. In the model, a WAL sender never delays the shutdown checkpoint. */
 function phaseOf(postmaster: Postmaster): StopPhase {
   if (postmaster.phase === 'starting' || postmaster.phase === 'ready') return 'signal'
   if (!postmaster.clientsAreGone) return 'sessions'

@@ -49,11 +49,11 @@ export interface PgSurroundings {
   readonly tempo: PgTempo
   readonly observer: PgObserver
   readonly archive: Archive | null
-  /** By host. */
+  /** All servers, by host name. */
   readonly servers: Map<string, PgServer>
 }
 
-/** Of several hosts, separated by commas, a client takes the first that it can write to. */
+/** Resolves the `host` of a connection string. From a comma-separated list, `client` gets the first server that is writable and reachable. */
 export function serverNamed({ servers, network }: PgSurroundings, hosts: string, client: string): PgServer | undefined {
   if (!hosts.includes(',')) return servers.get(hosts)
   return hosts

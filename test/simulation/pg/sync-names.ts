@@ -51,7 +51,7 @@ export function syncStates(
   return states
 }
 
-/** How far commits are confirmed by the standbys that the rule asks for; `null` while too few are connected. */
+/** The LSN up to which the standbys that `rule` requires have confirmed commits. `null`: too few of them are connected. */
 export function confirmedLsn(rule: SyncRule, standbys: readonly Standby[]): Lsn | null {
   const ranked = listed(rule, standbys)
   if (ranked.length < rule.count) return null

@@ -2,8 +2,8 @@ import { type Lsn, lsn } from '../../../src/cluster/wal/lsn.ts'
 import type { Timeline, TimelineSwitch } from '../../../src/cluster/wal/timeline.ts'
 
 /**
- * The WAL that one primary wrote between its promotion and the next one. A branch is the true timeline, whatever its number is. The checker
- * looks for two branches with the same number.
+ * The WAL that one primary wrote from its promotion on. A branch is identified by this object, not by its timeline number, so the checks can detect
+ * two different branches that have the same number.
  */
 export interface Branch {
   readonly systemIdentifier: string
@@ -26,7 +26,7 @@ export interface WalPosition {
 
 export const FIRST_LSN = lsn(0x1000000)
 
-/** How much of `branch` the history of `position` holds; `null` when the branch is no part of it. */
+/** The LSN up to which the history of `position` contains `branch`. `null`: the branch is not part of that history. */
 export function sharedUpTo(position: WalPosition, branch: Branch): Lsn | null {
   let limit = position.lsn
   for (let at: Branch | null = position.branch; at !== null; at = at.parent) {
@@ -42,7 +42,7 @@ export function includes(position: WalPosition, wanted: WalPosition): boolean {
   return shared !== null && shared >= wanted.lsn
 }
 
-/** The branch of this history that holds the record ending at `at`. */
+/** The branch in the history of `tip` that contains the record which ends at `at`. */
 export function branchAt(tip: Branch, at: Lsn): Branch {
   let branch = tip
   while (branch.parent !== null && at <= branch.forkLsn) branch = branch.parent
@@ -64,7 +64,7 @@ export function commonPoint(a: WalPosition, b: WalPosition): WalPosition | null 
   return null
 }
 
-/** The history file of the timeline, oldest first. */
+/** The entries of the history file of `tip`'s timeline, oldest first. */
 export function historyOf(tip: Branch): TimelineSwitch[] {
   const switches: TimelineSwitch[] = []
   for (let at = tip; at.parent !== null; at = at.parent)

@@ -11,7 +11,10 @@ export class Violation extends Error {
   }
 }
 
-/** Observes all members without acting on them. It checks Raft's guarantees (Ongaro and Ousterhout, figure 3), and that the replicas are equal. */
+/**
+ * Observes all members without acting on them. It checks Raft's guarantees (Ongaro and Ousterhout, figure 3), and that all members hold the same
+ * keys.
+ */
 export class Checker {
   elections = 0
   committed = 0
@@ -23,7 +26,7 @@ export class Checker {
   readonly #images = new Map<number, string>()
   #highest = 0
 
-  /** Is called after every step of a member. */
+  /** Checks that a term has only one leader, and that a new leader has all committed entries. It is called after every step of a member. */
   look(member: SimMember): void {
     const raft = member.replica?.raft
     if (!raft?.isLeader) return
@@ -72,7 +75,7 @@ export class Checker {
     this.#highest = kvs.index
   }
 
-  /** Checks at intervals that equal entries have produced equal states. */
+  /** At every 40th log index, checks that all members have the same keys after applying that entry. */
   #compareImages(member: SimMember): void {
     const kvs = member.replica?.kvs
     if (!kvs || kvs.index % 40 !== 0) return
@@ -113,7 +116,7 @@ function compareLogs(a: SimMember, b: SimMember): void {
   }
 }
 
-/** Usually all members hold the very same object. */
+/** Compares two log entries. Members usually share the same entry object, so identity is tested first. */
 function isSame(a: Entry, b: Entry): boolean {
   return a === b || (a.term === b.term && JSON.stringify(a.body) === JSON.stringify(b.body))
 }

@@ -5,7 +5,7 @@ import type { Courier } from './courier.ts'
 import type { Operation } from './linearizable.ts'
 
 const LIMIT_MS = 6000
-/** Each register is used only for this time, so that its history stays small enough to be checked. */
+/** A register is a key that the clients read and write. Each is used only for this long, so that its history stays small enough to be checked. */
 const EPOCH_MS = 4000
 const REGISTERS = 3
 /** The prefix of the registers' keys. */

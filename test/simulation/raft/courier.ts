@@ -21,7 +21,7 @@ export class Courier {
     this.#members = members
   }
 
-  /** @param done gets `null` after `limitMs`. The command may then have been applied, or may still be applied. */
+  /** @param done gets `null` if no answer arrives within `limitMs`. The command may then have been applied, or may still be applied. */
   submit(command: Command, limitMs: number, done: (outcome: (Submitted & { kind: 'applied' }) | null) => void): void {
     this.#persist(limitMs, done, (member, answer) => {
       member.replica?.submit(command, (outcome) => {

@@ -41,13 +41,13 @@ export class Disk {
     this.write({ ...job, entries: job.entries.slice(0, count) })
   }
 
-  /** As on a real disk, only the entries that are named here stay. */
+  /** Replaces the log with a snapshot. As on a real disk, only the given `entries` are kept beside it. */
   compact(snapshot: Snapshot, entries: readonly Entry[]): void {
     this.content = { ...this.content, snapshot, entries }
   }
 }
 
-/** A log that disagrees with the snapshot at the snapshot's index belongs to another branch, and is dropped. */
+/** Returns the entries after the snapshot. If the log lacks the snapshot's last entry or has another term there, the whole log is dropped. */
 function afterSnapshot(entries: readonly Entry[], snapshot: Snapshot): readonly Entry[] {
   const meeting = entries.find(({ index }) => index === snapshot.index)
   return meeting?.term === snapshot.term ? entries.filter(({ index }) => index > snapshot.index) : []

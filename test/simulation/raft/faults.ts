@@ -36,7 +36,7 @@ export const FAULTS: Readonly<Record<string, Fault>> = {
       member.powerCut = { restartMs: 600 }
     }
   },
-  /** A late leadership transfer reaches several members. They campaign without a pre-vote. */
+  /** A delayed message of a leadership transfer reaches up to three members, which then start an election without a pre-vote. */
   impatience(world, rng) {
     for (const member of rng.shuffle(world.members).slice(0, rng.int(1, 3))) {
       world.scheduler.after(rng.exponential(rng.pick([1, 5, 300])), () => {

@@ -38,7 +38,7 @@ export class LeaseHolder {
 
   next(): void {
     if (this.isStopped) return
-    // Now and then it is away for long enough to lose the lock.
+    // Now and then this client pauses for long enough to lose the lock.
     const pauseMs = this.#rng.chance(0.04) ? this.#rng.between(2000, 9000) : this.#rng.between(200, 900)
     this.#scheduler.after(pauseMs, () => {
       if (this.#session === null) this.#open()
@@ -93,7 +93,7 @@ export class LeaseHolder {
     if (other) throw new Violation('mutual exclusion', `${this.name} and ${other.name} both hold the lock`)
   }
 
-  /** A change of the lock was committed. */
+  /** Is called for each committed change of a key. Checks that this client's lock does not expire before `holdsUntil`. */
   onChange({ key, before, after, session }: KeyChange): void {
     if (key !== LOCK || before?.value !== this.name || after !== null || session !== null) return
     this.expired += 1

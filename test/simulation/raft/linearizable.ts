@@ -26,7 +26,9 @@ export function isLinearizable(history: readonly Operation[]): 'yes' | 'no' | 'u
   const seen = new Set<string>()
   let steps = 0
 
-  /** @param first all operations before it are done */
+  /**
+   * Tries to order the remaining operations, starting from the register's value `state`. @param first all operations before this index are ordered
+   */
   const search = (first: number, state: string | null): boolean => {
     let from = first
     while (done[from]) from += 1
@@ -67,7 +69,7 @@ export function isLinearizable(history: readonly Operation[]): 'yes' | 'no' | 'u
 
 class TooLong extends Error {}
 
-/** @returns the state afterwards; `undefined`: the answer cannot have been given in this state */
+/** @returns the register's value after the operation, or `undefined` if the operation's result is impossible when the value is `state` */
 function effect({ kind, value, next, succeeded }: Operation, state: string | null): string | null | undefined {
   switch (kind) {
     case 'write':

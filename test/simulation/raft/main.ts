@@ -11,7 +11,7 @@ const USAGE = `Runs Raft groups of the real code in a virtual world with faults,
       --until-elections N, --until-messages N      go on until there were so many
 `
 
-/** A long run prints a progress line after this many groups. */
+/** A long run prints a progress line after this many seeds. */
 const TELL_EVERY = 250
 
 function say(text: string): void {

@@ -18,7 +18,7 @@ interface Surroundings {
   readonly send: (message: Message) => void
 }
 
-/** The real replica, with its own clock and a disk that loses unsynced writes. */
+/** A member of the simulated Raft group: the real `Replica` code, with its own clock and a disk that loses unsynced writes. */
 export class SimMember {
   readonly id: NodeId
   readonly disk: Disk
@@ -26,7 +26,7 @@ export class SimMember {
   watcher: Watcher | null = null
   /** The power fails in the middle of the next write, and returns after about `restartMs`. */
   powerCut: { readonly restartMs: number } | null = null
-  /** Its disk is lost. */
+  /** The member has lost its disk, and never starts again. */
   isGone = false
   readonly #world: Surroundings
   /** Each member's clock has a different origin. */
@@ -118,7 +118,7 @@ export class SimMember {
     this.#resume()
   }
 
-  /** Goes on until the replica waits for the disk, or has nothing left to do. A compaction takes no time. */
+  /** Runs the replica's pending work until it waits for a disk write or has nothing left to do. A log compaction takes no simulated time. */
   #resume(): void {
     let job = this.#work?.next().value
     for (; job && 'compactTo' in job; job = this.#work?.next().value) this.disk.compact(job.compactTo, job.entries)

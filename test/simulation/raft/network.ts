@@ -3,11 +3,14 @@ import type { Rng } from '../engine/random.ts'
 import type { Scheduler } from '../engine/scheduler.ts'
 import { Violation } from './checks.ts'
 
-/** A few hundred are usual. A follower that was far behind, on a network that reorders, has needed twenty thousand. */
+/**
+ * More messages than this in one second count as a message storm. A few hundred are usual, but a follower that was far behind has needed 20,000 on a
+ * network that reorders messages.
+ */
 const SENT_IN_SECOND_MAX = 100_000
 
 const SLOW_MS = 4000
-/** The silence after which a connection is given up. */
+/** How long after a snapshot message was lost its sender is told that the connection is broken. */
 const NOTICE_MS = 3000
 
 /** A network that loses, duplicates, delays and reorders messages. Each link can be cut in either direction. */

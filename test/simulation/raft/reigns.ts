@@ -46,7 +46,9 @@ function spoilWires({ members, network }: RaftWorld, rng: Rng, cutRate: number):
   }
 }
 
-/** Gives the leader commands that do nothing, and perhaps broken connections and membership changes. */
+/**
+ * Submits commands without effect to the leader, to fill its log. Sometimes also reports its connections as broken, or proposes membership changes.
+ */
 function makeWork(world: RaftWorld, leader: SimMember, rng: Rng, changes: number): void {
   const { replica } = leader
   if (!replica) return
@@ -81,7 +83,7 @@ export function makeCampaign(world: RaftWorld, member: SimMember): void {
   } else member.step({ from: leader, to: member.id, term, body: { kind: 'campaign-now' } })
 }
 
-/** The restart usually comes in the middle of an election. */
+/** Crashes and restarts the member within a few milliseconds, which usually falls in the middle of an election. */
 function restartSoon(world: RaftWorld, member: SimMember, rng: Rng): void {
   world.scheduler.after(rng.between(1, 12), () => {
     if (world.isCalm) return

@@ -4,15 +4,18 @@ import { Violation } from './checks.ts'
 import type { SimMember } from './member.ts'
 import type { RaftWorld } from './world.ts'
 
-/** The default of `retry_timeout`. */
+/** The longest time that a simulated fsync takes. It equals the default of `retry_timeout`. */
 const SLOWEST_SYNC_MS = 10_000
 /** The time allowed for an election with fast disks, including a few split votes. */
 const ELECTION_MS = 10_000
-/** The bound from docs/development/raft.md: up to its first commit, an election takes this many of the slowest syncs longer. */
+/** With slow disks, a new leader's first commit may take `ELECTION_MS` plus this many times the slowest fsync (docs/development/raft.md). */
 const ELECTION_SYNCS = 12
 const STEADY_COMMITS = 3
 
-/** Some disks turn slow and stay so, and the leader is lost. Or the leader's disk hangs. @throws {Violation} */
+/**
+ * Makes some followers' disks slow for good, and then crashes the leader or hangs its disk.
+ * @throws {Violation} if no new leader commits in time
+ */
 export async function trySlowDisks(world: RaftWorld, rng: Rng): Promise<void> {
   const leader = world.leader()
   const voters = leader?.replica?.raft.log.membership.voters ?? []
@@ -40,7 +43,7 @@ export async function trySlowDisks(world: RaftWorld, rng: Rng): Promise<void> {
   }
 }
 
-/** Whether a leader after `oldTerm` commits an entry that no member has yet. */
+/** Whether a leader of a term after `oldTerm` commits a new entry within `limitMs`. */
 async function commitsWithin(
   { scheduler }: RaftWorld,
   members: readonly SimMember[],

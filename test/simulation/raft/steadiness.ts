@@ -2,10 +2,10 @@ import { Violation } from './checks.ts'
 import type { SimMember } from './member.ts'
 import type { RaftWorld } from './world.ts'
 
-/** How long the two trials take. */
+/** How long the two checks of `tryPatience` take together. */
 export const STEADINESS_MS = 20_000
 const AWAY_MS = 5000
-/** Covers the timeout after which the leader must step down, and the timeouts of the members that then elect another one. */
+/** The time allowed for a leader that hears no member to step down, and for the other members to elect a new one. */
 const NOTICE_MS = 7000
 
 /** In a group without other faults, a member that returns must not depose the leader, and a leader that hears no member must step down. */

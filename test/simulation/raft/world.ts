@@ -33,7 +33,7 @@ export interface RaftRunResult {
 /** A group must serve its clients again within this time after the last fault. */
 const RECOVERY_MS = 20_000
 const LOOK_MS = 2000
-/** A share of all seeds. */
+/** The share of seeds that end with the checks of `tryPatience`. */
 const STEADINESS_SHARE = 0.3
 const REIGNS_SHARE = 0.3
 
@@ -45,7 +45,7 @@ export class RaftWorld {
   readonly courier: Courier
   members: SimMember[] = []
   lostDisks = 0
-  /** The time of faults is over. */
+  /** Whether the period of faults has ended. */
   isCalm = false
   readonly #seed: string
   readonly #rng: Rng
@@ -109,7 +109,7 @@ export class RaftWorld {
         tryPatience(this)
         await scheduler.run(scheduler.now + STEADINESS_MS, () => false)
       } else if (this.#appendBytesMax === APPEND_BYTES_MAX) {
-        // With one entry in each append, a slow disk cannot keep up with the clients.
+        // Slow disks are tried only with the full append size. With one entry in each append, a slow disk could not keep up with the clients.
         await trySlowDisks(this, this.#rng.fork('slow disks'))
       }
       this.#judge(turbulentMs)
@@ -143,7 +143,7 @@ export class RaftWorld {
     return this.members.find((member) => member.replica?.raft.isLeader) ?? null
   }
 
-  /** There is usually one. There are more while an old leader has not heard of its successor. */
+  /** The members that believe that they lead. There is more than one while an old leader has not heard of its successor. */
   leaders(): SimMember[] {
     return this.members.filter((member) => member.replica?.raft.isLeader)
   }
@@ -161,7 +161,7 @@ export class RaftWorld {
     return member
   }
 
-  /** A member without data keeps asking the current leader for admission until it is a voter. */
+  /** Starts a new member without data, and keeps asking the current leader to admit it until it is a voter. */
   enrol(member: SimMember): void {
     member.start()
     const ask = (): void => {

@@ -13,7 +13,7 @@ import * as standbys from './stalled-standbys.ts'
 import * as stalls from './stalls.ts'
 import * as store from './store.ts'
 
-/** Every incident of the museum. */
+/** All regression scenarios. museum.test.ts runs each with and without its safeguard. */
 export const MUSEUM: readonly Scenario[] = [
   ...Object.values(leases),
   ...Object.values(store),

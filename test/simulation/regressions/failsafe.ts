@@ -70,7 +70,7 @@ export const failsafeOrdered: Scenario = {
   guard: {
     name: 'even an order waits while there is a sign of a primary',
     out: {
-      // The answers hide that a member has consented, and a primary seems unreachable.
+      // To disable the safeguard, the status answers hide that a member has consented to failsafe mode, and show a primary as unreachable.
       filters: mishearing((answer) => {
         if (answer.kind === 'unreachable') return answer
         const { failsafeActive: _, ...rest } = answer
@@ -126,7 +126,8 @@ export const failsafeForgotten: Scenario = {
   config: { failsafe_mode: true },
   guard: {
     name: 'an agent that may have promised something before it was started waits',
-    // The candidates do not see the failsafe key, so they do not know which member could have asked for a promise.
+    // To disable the safeguard, the failsafe key is hidden while the lock is free. A restarted agent then cannot tell that it may have consented to a
+    // primary before its restart.
     out: { filters: misreading((view) => (view.leader ? view : withoutFailsafe(view))) },
   },
   async play(stage) {
@@ -137,7 +138,7 @@ export const failsafeForgotten: Scenario = {
     const wake = freezeHost(scene, leader)
     for (const standby of standbys) killAgent(world, standby, true)
     for (const standby of standbys) release(world, standby)
-    // The freeze outlasts the time that newly started agents give other members to appear.
+    // The primary stays frozen for longer than the restarted agents wait for other members to appear.
     await stage.run(13_000)
     wake()
     await stage.run(10_000)
@@ -150,7 +151,8 @@ export const failsafeOfYesterday: Scenario = {
   name: 'failsafe: a member is told to race by an old copy of the store, and has been left out of the record since',
   config: { failsafe_mode: true, ttl: 5, loop_wait: 1, retry_timeout: 1 },
   tags: { a: { nofailover: true } },
-  // The answer of `a` alone would hold the outsider back, because `a` has more WAL.
+  // Member `a` has more WAL than `outsider`, so its answer alone would keep `outsider` from taking over. The filter hides that answer, to test only
+  // the safeguard.
   filters: mishearing((answer) => (answer.name === 'a' ? { kind: 'unreachable', name: 'a' } : answer)),
   guard: ELECTION_AS_READ,
   async play(stage) {
@@ -158,7 +160,8 @@ export const failsafeOfYesterday: Scenario = {
     const [, outsider] = standbys
     if (!outsider) return
     await stage.run(20_000)
-    // All members consent while the lock is free. This is the state that the outsider will read later.
+    // The leader loses the DCS, its lock expires, and all members consent to failsafe mode. `outsider` will later read a stale copy of the DCS from
+    // this time.
     const first = world.network.cutBothWays(leader.name, STORE)
     await stage.run(14_000)
     const away = world.network.cutBothWays(outsider.name, STORE)

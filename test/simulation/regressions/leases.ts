@@ -7,7 +7,7 @@ import type { Scenario } from '../scenario.ts'
 import { STORE } from '../store/service.ts'
 import { type Filters, overriding } from '../world/filters.ts'
 
-/** An agent that once had the lock believes that it has it until it hears otherwise. */
+/** Makes a newly acquired lease endless, so that the agent believes that it has the lock until the DCS tells it otherwise. */
 const ENDLESS_LEASES: Partial<Filters> = {
   dcs: (dcs) =>
     overriding(dcs, {
@@ -26,7 +26,7 @@ export const frozenInPromotion: Scenario = {
     postgres: (ports, host) => ({
       ...ports,
       configuration: overriding(ports.configuration, {
-        // The last step before the promotion is slow, which makes the window long enough to be hit.
+        // This delays the last step before the promotion by 2 s, so that the scenario can freeze the agent between taking the lock and promoting.
         setSynchronousStandbyNames: async (...request) => {
           await ports.configuration.setSynchronousStandbyNames(...request)
           if (ports.postgres.role === 'replica') await host.agent?.ha.clock.sleep(2000, new AbortController().signal)
@@ -46,7 +46,7 @@ export const frozenInPromotion: Scenario = {
     await stage.run(500)
     first.agent?.process.freeze()
     await stage.until('the third one is the primary', () => others.some((h) => h !== first && h.server.isWritable))
-    // The DCS answers too slowly to tell it in time who has the lock now.
+    // The DCS is slow for the thawed agent, so that this agent does not learn of the new leader before it continues its promotion.
     const well = world.store.trouble(first.name, { kind: 'slow', delayMs: 3000 })
     first.agent?.process.thaw({ timersFirst: false })
     await stage.run(10_000)
@@ -194,9 +194,9 @@ export const staleView: Scenario = {
     old.server.kill()
     const undo = [world.network.cutBothWays(first.name, second.name), world.network.cutBothWays(old.name, first.name)]
     undo.push(world.store.trouble(first.name, { kind: 'slow', delayMs: 200 }))
-    // While one member waits for members that do not answer, the other takes the lock. The view of the first one is stale by then.
+    // While one candidate waits for members that do not answer, the other takes the lock. The waiting candidate's view of the DCS is then stale.
     await stage.until('a new primary', () => second.server.isWritable || first.server.isWritable)
-    // A primary that reads the DCS at once would notice a stolen lock before the thief is promoted.
+    // The DCS is slow for `second`. Otherwise it would notice that its lock was overwritten, and step down before the other candidate is promoted.
     undo.push(world.store.trouble(second.name, { kind: 'slow', delayMs: 1000 }))
     await stage.run(15_000)
     undo.forEach((one) => one())
@@ -234,7 +234,7 @@ export const oneWayToTheStore: Scenario = {
   },
   async play(stage) {
     const { leader, world } = stage
-    // The requests stop arriving a little later. Until then the DCS keeps renewing the lock, and the agent does not know it.
+    // For 8 s only the answers of the DCS are lost, so the lock is renewed without the agent knowing it. Then the requests are lost too.
     const deaf = world.network.cut(STORE, leader.name)
     await stage.run(8000)
     const back = isolate(world, leader.name)

@@ -72,7 +72,9 @@ export const unseenPrimary: Scenario = {
   },
 }
 
-/** In a pause, the DBA replaces the primary with a restore that takes about 100 s. */
+/**
+ * Pauses the cluster, and then acts as a DBA who stops the primary and starts a restore from the archive in its place. The restore takes about 100 s.
+ */
 async function beginRestore(stage: Stage, { server }: Host, beforeStop: () => void): Promise<void> {
   const files = server.files ?? assert.fail()
   const backup = { ...copiedDataFiles(files, files.position), standbySignal: false }

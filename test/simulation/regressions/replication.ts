@@ -9,7 +9,7 @@ import { STORE } from '../store/service.ts'
 import { mishearing, misreading, overriding } from '../world/filters.ts'
 import { ELECTION_AS_READ } from './blind.ts'
 
-/** Disables the check of who may be promoted: every member believes that it is a voter. */
+/** Disables the check of who may be promoted: during a failover, each member reads a `sync` key that names it as the only synchronous standby. */
 const EVERYBODY_VOTES = misreading((view, host) => electable(view, host.name))
 
 function electable(view: ClusterView, name: string): ClusterView {
@@ -19,14 +19,15 @@ function electable(view: ClusterView, name: string): ClusterView {
 
 export const electionOfYesterday: Scenario = {
   name: 'members elect by an old copy of the store, and what decided it has changed since',
-  // In quorum mode the winner's second count of its votes would catch it too.
+  // The scenario uses synchronous mode. In quorum mode, the winner checks its votes again before the promotion, which would prevent the harm even
+  // without the safeguard.
   config: { synchronous_mode: true, failsafe_mode: true, ttl: 5, loop_wait: 1, retry_timeout: 1 },
   guard: ELECTION_AS_READ,
   async play(stage) {
     const { world, leader, standbys } = stage
     await stage.run(20_000)
     const back = world.network.cutBothWays(leader.name, STORE)
-    // The standbys consent but get no WAL, so the leader takes them out of the `sync` key when the DCS returns.
+    // The standbys consent to failsafe mode but get no WAL, so the leader removes them from the `sync` key when it reaches the DCS again.
     await stage.run(5000)
     const starved = cutReplication(world, standbys)
     await stage.run(10_000)
@@ -63,7 +64,7 @@ export const statusOfYesterday: Scenario = {
     await stage.run(4000)
     crashHost(world, leader)
     await stage.run(7000)
-    // It now reads a view from the time when the lock was free.
+    // The standby now reads a stale copy of the DCS, from the first outage, when the lock was free.
     const stale = world.store.trouble(standby.name, { kind: 'stale', lagMs: 13_000 })
     away()
     await stage.run(8000)
@@ -183,7 +184,7 @@ export const candidateMissedCommits: Scenario = {
     requestSwitchover(world, leader, candidate)
     await stage.run(60)
     crashHost(world, candidate)
-    // A living leader would keep the lock.
+    // The leader is crashed too, because otherwise it would keep the lock and there would be no election.
     await stage.run(3000)
     crashHost(world, leader)
     bootHost(world, candidate)
@@ -202,7 +203,7 @@ export const leaderOfYesterday: Scenario = {
     name: 'the sync key names the new leader before it is promoted',
     out: {
       filters: {
-        // No member takes the sync key over from another one.
+        // To disable the safeguard, a write of the sync key is silently dropped if the key names another member as the leader.
         dcs: (dcs, { name }) =>
           overriding(dcs, {
             writeSync: async (state, version, budget) => {
@@ -344,7 +345,7 @@ export const quorumChanges: Scenario = {
 export const betterCopyStarts: Scenario = {
   name: 'the last primary, stopped in order, and a standby that lacks the end of its WAL come back at the same time',
   members: ['a', 'b'],
-  // The `status` key does not show that the standby lacks WAL, so only the answer of the last primary can.
+  // This hides the last primary's LSN in the `status` key, so that only that primary's own answer can show that the standby lacks WAL.
   filters: misreading((view) => {
     const { shutdownLsn: _, ...status } = view.status
     return view.leader ? view : { ...view, status: { ...status, lastLsn: ZERO_LSN } }

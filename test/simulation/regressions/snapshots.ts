@@ -16,7 +16,10 @@ const SYNCHRONOUS = {
 
 const snapshotOf = ({ world }: Stage): Keys => new Map(world.store.tree.keys)
 
-/** After the snapshot, the leader changes, the new leader commits alone, all hosts go down, and the snapshot is restored. */
+/**
+ * Takes a DCS snapshot, switches over, and lets the new leader commit while the old one is down. Then crashes the new leader too, and restores the
+ * snapshot.
+ */
 async function restoreAfterSwitchover(stage: Stage): Promise<{ readonly behind: Host; readonly ahead: Host }> {
   const { world, leader: behind } = stage
   await stage.run(15_000)

@@ -41,7 +41,7 @@ function replaced(name: string, config: JsonObject, fault: (host: Host, stage: S
       fault(await synchronousStandby(stage), stage)
       await writesReturn(stage, 8000)
       await stage.run(3000)
-      // The durability check compares the replacement with every acknowledged commit.
+      // This forces a failover to the new synchronous standby, so that the simulator checks that it has every acknowledged commit.
       losePrimary(stage)
       await stage.until('the replacement is promoted', () => stage.primary !== null)
     },
@@ -80,7 +80,10 @@ export const briefStalls: Scenario = {
   },
 }
 
-/** @returns the member that takes the lock; `set` has switched its fault on, and that of no other member */
+/**
+ * Turns a fault on for all standbys with `set`, kills the primary, and then turns the fault off for every standby but the one that takes the lock.
+ * @returns that standby
+ */
 async function faultyWinner(stage: Stage, set: (host: Host, isOn: boolean) => void): Promise<Host> {
   await stage.run(6000)
   const { standbys } = stage

@@ -11,7 +11,7 @@ import { overriding } from '../world/filters.ts'
 import type { Host } from '../world/host.ts'
 import { DEAF_MEMBERS } from './blind.ts'
 
-/** Without this guard, an unknown outcome is taken to mean that another member has the lock. */
+/** Without this safeguard, the agent treats a renewal with an unknown outcome as proof that it has lost the lock. */
 const ERRORS_ARE_REFUSALS: Scenario['guard'] = {
   name: 'only a refusal means that the lock is lost',
   out: {
@@ -31,7 +31,7 @@ const ERRORS_ARE_REFUSALS: Scenario['guard'] = {
   },
 }
 
-/** Only the primary's next renewal gets this answer. */
+/** Applies `trouble` to the primary's lock renewals for 12 s, and expects the same primary to stay on its timeline. */
 async function spoilOneRenewal(stage: Stage, trouble: StoreTrouble): Promise<void> {
   const { leader, world } = stage
   const branch = leader.server.files?.position.branch
@@ -150,7 +150,7 @@ export const keyDeletedInPromotion: Scenario = {
     postgres: (ports, host) => ({
       ...ports,
       sql: overriding(ports.sql, {
-        // A slow answer to the lock holder makes the window long enough to be hit.
+        // This query delays the new lock holder by 2 s, so that the scenario can delete the leader key before the promotion.
         identifyTimeline: async (signal) => {
           if (host.agent?.ha.memory.lease.taken) await host.agent.ha.clock.sleep(2000, signal)
           return ports.sql.identifyTimeline(signal)
@@ -181,7 +181,7 @@ export const wiped: Scenario = {
   async play(stage) {
     const { leader, world } = stage
     await stage.run(3000)
-    // The standbys find the empty store first.
+    // The leader's agent is frozen for a moment, so that the standbys find the empty DCS first.
     leader.agent?.process.freeze()
     world.store.tree.wipe()
     await stage.run(1000)

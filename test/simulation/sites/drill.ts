@@ -1,8 +1,9 @@
 /**
- * The life of two sites: the primary site restarts, is lost, and returns beside its promoted partner, which it then rejoins. The sites
- * exchange their parts for a second round. Agents, servers and hosts of both sites are killed throughout.
+ * Simulates two sites. The primary site restarts, is lost, returns after its partner was promoted, and rejoins as a standby cluster. A second round
+ * repeats this with the roles of the sites exchanged. Agents, servers and hosts of both sites are killed throughout.
  *
- * Two primaries are excused only if the returning site started a server while no server of its partner could show the promotion.
+ * Two primaries are a violation, unless the returning site started a server at a time when it could not learn of the promotion from any server of its
+ * partner.
  */
 import { viewFromKeys } from '../../../src/cluster/keys/view.ts'
 import { closesSite } from '../../../src/cluster/reports/member-problem.ts'
@@ -15,7 +16,7 @@ import type { Host } from '../world/host.ts'
 import type { World } from '../world/world.ts'
 import { editConfig, hostsOf, serversOf, TwoSites } from './two-sites.ts'
 
-/** The moments at which a test can look at the sites. No new fault strikes while it does, but a crashed host may boot. */
+/** The moments at which a test can inspect the sites through `watch`. No new fault begins during that call, but a crashed host may boot. */
 export type Step = 'healthy' | 'held' | 'lost' | 'promoted' | 'returned' | 'rejoined'
 
 export interface Moment {
@@ -34,14 +35,14 @@ export interface DrillRequest {
 
 export interface DrillResult {
   readonly violation: Violation | null
-  /** What the seed has reached, such as `returned: site_replaced`. */
+  /** The situations that this seed has produced, such as `returned: site_replaced`. Tests use them to check coverage. */
   readonly reached: ReadonlySet<string>
   readonly trace: readonly string[]
 }
 
 const HEALING_MS = 400_000
 const KILL_MEAN_MS = 12_000
-/** The time from a member's question to the start of its server. */
+/** The longest time from a member's check of its partner site to the start of its own server. */
 const ANSWER_AGE_MS = 15_000
 const LOOK_MS = 50
 
@@ -67,7 +68,7 @@ class Round {
   readonly #reached: Set<string>
   /** The hosts that stay down until the drill boots them. */
   readonly #lost = new Set<Host>()
-  /** What the returning site cannot reach, until the operator repairs it. */
+  /** The functions that repair the cut links between the returning site and its partner. They are called at the rejoin. */
   #cuts: readonly (() => void)[] = []
 
   #hasUnseenFailover = false
@@ -79,7 +80,7 @@ class Round {
     this.#reached = reached
   }
 
-  /** Each step returns whether it has happened. */
+  /** The steps of one round, in order. Each function returns whether its step took place. */
   steps(): readonly (readonly [Step, () => Promise<boolean>])[] {
     return [
       ['healthy', () => this.#begin()],
@@ -99,7 +100,10 @@ class Round {
     return this.#heal(this.#site)
   }
 
-  /** An ordinary restart in the middle of a change of passwords. Every member must say why it waits. */
+  /**
+   * Sometimes restarts the site with other passwords than its partner has, so that it cannot check the partner. Every member must then report
+   * `site_held`.
+   */
   async #restartWithOtherPasswords(): Promise<boolean> {
     if (!this.#sites.rng.chance(0.3)) return false
     await this.#powerOff()
@@ -109,7 +113,10 @@ class Round {
     return this.#until('each member reports site_held', () => hostsOf(this.#site).every(reports('site_held')))
   }
 
-  /** A site whose partner was not promoted opens again, whatever happens to that partner. */
+  /**
+   * Restarts the site, or ends the password mismatch of the previous step. Its partner was not promoted, so the site must get a primary again, even
+   * while the partner's members are being killed.
+   */
   async #restart(): Promise<boolean> {
     const [own, other] = [this.#site, this.#partner].map((site) => serversOf(site)[0]?.passwords ?? '')
     if (own === other) {
@@ -131,7 +138,10 @@ class Round {
     this.#reached.add('opened by hand')
   }
 
-  /** A promoted site that restarts beside a lost site that has opened may take that one for its successor. */
+  /**
+   * Waits until the promoted partner has a primary. If the returning site has opened too, a restarted partner can mistake it for its own successor
+   * and close. This function then opens the partner by hand.
+   */
   async #keepPartnerOpen(): Promise<void> {
     const isClosed = (): boolean =>
       this.#sites.mayBothWrite && hostsOf(this.#partner).some(({ agent }) => agent?.ha.problems.list.some(closesSite))
@@ -139,7 +149,7 @@ class Round {
     if (isClosed()) await this.#openByHand(this.#partner)
   }
 
-  /** The link between the sites often fails first, so that the lost site has commits of its own. */
+  /** Powers the site off. Often the link between the sites is cut first, so that the lost site has commits that its partner lacks. */
   async #lose(): Promise<boolean> {
     const { rng } = this.#sites
     const cuts = rng.chance(0.6) ? this.#cutLink() : []
@@ -158,7 +168,8 @@ class Round {
     await this.#powerOff()
     this.#powerOn()
     await this.#until('the site has a primary again', () => this.#hasPrimary(site))
-    // The history key must have the promotion, because a returning member may lack it in its data.
+    // This leaves time for the promotion to be recorded in the `history` key, because a member that returns later may not have the new timeline in
+    // its data.
     await site.run(30_000)
     this.#hasUnseenFailover = site.timelines.promotions > before
     if (this.#hasUnseenFailover) this.#reached.add('lost: after an unseen failover')
@@ -183,7 +194,7 @@ class Round {
     if (leader && rng.chance(0.3)) this.#kill(this.#partner, leader)
     this.#excuseUnansweredStarts()
     const hosts = rng.shuffle(hostsOf(this.#site))
-    // One host may come back only during the rejoin.
+    // Sometimes one host stays down here, and boots only during the rejoin.
     for (const host of hosts.slice(hosts.length > 1 && rng.chance(0.3) ? 1 : 0))
       scheduler.after(rng.chance(0.5) ? 0 : rng.between(0, 20_000), () => this.#boot(host))
     await this.#endure(rng.between(30_000, 90_000))
@@ -195,7 +206,8 @@ class Round {
 
   #excuseUnansweredStarts(): void {
     const { scheduler, store } = this.#site
-    // A standby shows the promotion only by a timeline that continues this site's present one.
+    // A standby of the partner reveals the promotion only if its timeline is later than this site's last one, and continues it. After a failover that
+    // the partner never saw, no timeline of the partner does.
     const reserved = this.#hasUnseenFailover ? Infinity : (viewFromKeys(store.tree.keys).status.timeline ?? 1)
     const passwords = serversOf(this.#site)[0]?.passwords
     const canTell = (): boolean =>
@@ -239,7 +251,8 @@ class Round {
     await this.#keepPartnerOpen()
     if (!(await this.#heal(partner))) return false
     const kept = (host: Host) => (sites.kept.get(host) ?? []).slice(keptBefore.get(host)?.length ?? 0)
-    // A site that has opened repairs its members as any cluster does, so one may be without data when its turn comes.
+    // Each member must have set its old data aside. A site that had opened is exempt: it repairs its members as any cluster does, so a member may
+    // have had no data at the rejoin.
     const careless = sites.mayBothWrite ? undefined : withData.find((host) => kept(host).length === 0)
     if (careless) site.violations.report('no acknowledged row lost', `${careless.name} has not kept its old data`)
     if (!acknowledged.every((row) => hostsOf(site).some((host) => kept(host).some((end) => includes(end, row)))))
@@ -248,7 +261,10 @@ class Round {
     return this.#hasRowsOfPartner()
   }
 
-  /** The steps of a rejoin follow each other within milliseconds, which random kills would miss. */
+  /**
+   * Sometimes kills a member right after a step of the rejoin. The steps are only milliseconds apart, so kills at random times would miss them.
+   * @returns a function that ends these kills
+   */
   #killBetweenSteps(): () => void {
     const { rng } = this.#sites
     const site = this.#site
@@ -269,7 +285,7 @@ class Round {
     }
   }
 
-  /** Every commit that the promoted site has acknowledged, and has not lost in a failover of its own, reaches every member. */
+  /** Checks that every member of both sites gets each commit that the promoted site has acknowledged and has not lost in a failover of its own. */
   async #hasRowsOfPartner(): Promise<boolean> {
     const site = this.#site
     const rows = this.#partner.durability.newest
@@ -287,7 +303,7 @@ class Round {
     return true
   }
 
-  /** Kills at random for this long. A crashed host boots within 30 s. */
+  /** Kills agents, servers and hosts of both sites at random for `ms`. A crashed host boots within 30 s. */
   async #endure(ms: number): Promise<void> {
     const { rng } = this.#sites
     const { scheduler } = this.#site

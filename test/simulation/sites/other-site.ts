@@ -1,6 +1,6 @@
 /**
- * The judge and the scripted DBA for what `status` says about the other site. Each seed plays one incident. Every member of both sites is
- * asked at seeded moments, and a DBA who knows only the advice, and whether the lost site can return, ends the incident.
+ * Checks what `status` says about the other site. Each seed plays one incident, during which the members of both sites are asked at random moments. A
+ * simulated DBA then ends the incident, knowing only the advice of `status` and whether the lost site can return.
  */
 import assert from 'node:assert/strict'
 import { OtherSite } from '../../../src/agent/other-site.ts'
@@ -27,18 +27,18 @@ export const INCIDENTS = [
 
 const LOOK_MS = 250
 const SILENCE_MS = 3000
-/** A report is at most two rounds old. */
+/** The greatest age of what `status` says about the other site. It covers two rounds in which the agent polls that site. */
 const AGE_MS = 13_000
 const HEALING_MS = 400_000
-/** An incident must be reported after this time, in the standby site and in the primary site. */
+/** How soon `status` must report an incident: in the standby site (west), and in the primary site (east). */
 const DUE_MS = { west: 30_000, east: 75_000 }
 
 interface Truth {
   readonly at: number
   readonly primaries: readonly string[]
-  /** The WAL of the east's last primary that no server of the west has. */
+  /** How many bytes of the primary site's WAL no server of the standby site has. */
   readonly lag: number
-  /** The same for the standby leader. */
+  /** How many bytes of the primary site's WAL the standby leader lacks. */
   readonly leaderLag: number
   /** The sites in which a server runs that the other site can reach. */
   readonly reachable: readonly World[]
@@ -46,11 +46,11 @@ interface Truth {
 
 export interface SiteNight {
   readonly wrong: readonly string[]
-  /** A word for each thing that was judged. */
+  /** Labels of the situations that were checked, such as `healthy`. Tests use them to check coverage. */
   readonly judged: ReadonlySet<string>
 }
 
-/** @param misreport changes each leader's report, to show that a false one is noticed */
+/** @param misreport falsifies each leader's report about the other site, so that a test can show that the checks notice */
 export async function playSiteIncident(
   seed: number,
   misreport: (report: OtherSiteReport) => OtherSiteReport = (report) => report,
@@ -108,7 +108,7 @@ class Night {
     if (item) await this.#follow(item, lost, incident === 'the primary site is gone for good')
   }
 
-  /** The DBA takes the first way that is possible. */
+  /** The simulated DBA applies the first of the problem's remedies that is possible. */
   async #follow({ ways }: Problem, lost: World, isGone: boolean): Promise<void> {
     const way = ways.find(({ action }) => action === 'promote_site' || (action === 'repair_site' && !isGone))
     this.judged.add(`dba ${way?.action}`)
@@ -132,7 +132,7 @@ class Night {
       this.wrong.push('dba: the promoted site takes no writes')
   }
 
-  /** When the sites are healthy, every alarm has to end, and each site has to know the other. */
+  /** Waits until both sites are healthy. Then checks that `status` reports no problem about a site, and shows the other site's role and leader. */
   async #recover(): Promise<void> {
     const { east, west } = this.sites
     if (!(await east.until(() => this.sites.illness(east) === null, HEALING_MS)))
@@ -172,7 +172,7 @@ class Night {
     }
   }
 
-  /** Asks every agent of a site, and judges its claims. */
+  /** Asks every agent of a site for `status`, and records each false claim about the other site. */
   async #ask(site: World): Promise<readonly ClusterState[]> {
     const states: ClusterState[] = []
     for (const { agent } of hostsOf(site)) {
@@ -213,7 +213,7 @@ class Night {
     if (isSilent && recent.every(({ reachable }) => reachable.includes(other))) yield 'a site that answers is silent'
   }
 
-  /** The WAL between two looks, which the truths can miss. */
+  /** The tolerance for a reported lag, in bytes. The true lag is sampled only every `LOOK_MS`, and more WAL is written between two samples. */
   #slack(): number {
     const { writeEveryMs, rowBytes } = this.sites.east.options
     return 2 * (1 + LOOK_MS / writeEveryMs) * rowBytes
@@ -252,7 +252,7 @@ class Night {
   }
 }
 
-/** Runs the program's background task in a simulated agent. */
+/** Runs the real background task that polls the other site, inside a simulated agent. */
 function watchOtherSite(site: World, { ha, host, process }: Agent): OtherSite {
   const answerOf = (name: string): SiteAnswer => {
     const address = `${name}:5432`

@@ -18,9 +18,9 @@ export class TwoSites {
   readonly rng: Rng
   /** Where the WAL ended in each data directory that a host has set aside for good. */
   readonly kept = new Map<Host, WalPosition[]>()
-  /** It runs just after a host has set its data aside. */
+  /** Is called just after a host has set its data directory aside. */
   onSetAside: (host: Host) => void = () => {}
-  /** The product does not promise one primary at present, because the returning site could not reach its partner. */
+  /** While this is true, a primary in each site is not a violation, because the returning site could not learn that its partner was promoted. */
   mayBothWrite = false
 
   constructor(seed: string, traceLines = 0) {
@@ -38,7 +38,7 @@ export class TwoSites {
         partner_site: partner,
         ...(members === west && { standby_cluster: partner }),
       }
-      // With these settings every member heals without an operator.
+      // With these settings, every member recovers without a DBA.
       const removal = { removeOnRewindFailure: true, removeOnDivergedTimelines: true }
       return { ...drawn, members, dynamicConfig, removal, tags: {}, standby: false, hasPartner: true, rowBytes: 200 }
     }
@@ -51,7 +51,9 @@ export class TwoSites {
     return site === this.east ? this.west : this.east
   }
 
-  /** Why the sites are not healthy; `null`: this one has the primary, and the other is a standby cluster whose members all stream. */
+  /**
+   * Describes why the sites are not healthy. `null`: `primarySite` has the primary, and the other site is a standby cluster whose members all stream.
+   */
   illness(primarySite: World): string | null {
     const standbySite = this.partnerOf(primarySite)
     const leader = holderOf(standbySite)

@@ -27,7 +27,7 @@ import type { ChangeKind, StoreTree } from './tree.ts'
 
 interface Client {
   readonly name: string
-  /** Default: its name. */
+  /** The client's address in the simulated network. The default is `name`. */
   readonly address?: string
   /** Identifies this run of the agent, and names its session. */
   readonly incarnation: string
@@ -41,15 +41,18 @@ export function createSimDcs(client: Client, log: Log): TreeDcs {
   return new TreeDcs(new SimTree(client), { name: client.name, mode: 'member' }, log)
 }
 
-/** The previous holder of the key retries more often than the others, because its primary may still be running. */
+/**
+ * The pause between attempts to write a key that is still within its lock delay. The key's previous holder retries more often than other members,
+ * because its primary may still be running.
+ */
 const HELD_BACK_PAUSE_MS = { own: 50, foreign: 400 }
 
 type Failure = { readonly kind: 'forbidden' | 'unknown'; readonly reason: string }
 
-/** For a leader key that a renewal wrote: the first version since which the key was only renewed. */
+/** Maps a value of the leader key that a renewal wrote to the version at which that unbroken series of renewals began. */
 const RENEWED = new WeakMap<StoredValue, Version>()
 
-/** Makes one attempt per operation. */
+/** The low-level DCS client under `TreeDcs`. It does not retry a request that fails or times out. */
 class SimTree implements Tree {
   readonly #client: Client
   #listener: (event: StoreEvent) => void = () => {}
@@ -57,7 +60,7 @@ class SimTree implements Tree {
   #ownRevision = 0
   #copy: Keys | null = null
   #hasWrittenLock = false
-  /** It is set for a DCS that never expires a lock. */
+  /** Tracks the lock's expiry on this member's own clock. It is `null` unless the DCS never expires a lock by itself, as on Kubernetes. */
   readonly #observer: LockObserver | null
   readonly #unsubscribe: () => void
 
@@ -108,7 +111,8 @@ class SimTree implements Tree {
     if (read.kind !== 'read') return { kind: 'unknown', reason: read.reason }
     const leader = read.keys.get(KEYS.leader)
     this.#observer?.hear(leader)
-    // A silent watch looks like a silent leader, and a restored DCS looks like a stale copy. Only a fresh read tells them apart.
+    // The lock seems expired, or has an unexpected version. The cause may be a dead leader or a restored DCS, but also a stalled watch or a stale
+    // copy. Only an up-to-date read can tell.
     const isDoubtful = this.#observer && leader && this.#observer.isOver(leader) !== false
     if (!isDoubtful) return { kind: 'done', value: read.keys }
     const latest = await this.readAll(budget)
@@ -141,7 +145,7 @@ class SimTree implements Tree {
   #attempt({ key, to, when, strictVersion }: Write, budget: Budget): Promise<WriteOutcome | 'held back'> {
     const { clock, incarnation } = this.#client
     const isLock = key === KEYS.leader && to !== null
-    // Lease times count from before the request leaves.
+    // The lease is counted from before the request is sent.
     const lease: Lease = { sentAt: clock.now(), lastsMs: this.#grantedMs }
     const over = this.#observer?.overVersion ?? null
     return this.#ask<WriteOutcome | 'held back'>(budget, isLock ? 'renewal' : 'other', (tree) => {
@@ -174,7 +178,8 @@ class SimTree implements Tree {
       const there = tree.keys.get(key)
       if (there?.text !== text || there.session !== session || there.version === over) return { kind: 'not-held' }
       if (session !== null) tree.refresh(session, this.#grantedMs, this.#delayMs)
-      // Rewriting the key is the sign of life for members that count the TTL themselves.
+      // Where the members time the TTL themselves, a renewal must rewrite the leader key, because its new version shows them that the leader is
+      // alive.
       if (this.#observer && key === KEYS.leader) {
         tree.put(key, text, session, incarnation)
         const renewed = tree.keys.get(key) ?? null
@@ -241,7 +246,10 @@ class SimTree implements Tree {
     this.#copy = copy
   }
 
-  /** With a TTL for each key, the model does not renew `initialize`, so that key gets no session. */
+  /**
+   * Whether the key is bound to a session, and so can expire. Where each key has its own TTL, `initialize` gets none, because the model does not
+   * renew that key.
+   */
   #hasSession(key: string): boolean {
     const { sessions, membersStay } = this.#client.store.style
     return membersStay ? key === KEYS.leader : sessions === 'shared' || key !== KEYS.initialize
@@ -268,7 +276,7 @@ class SimTree implements Tree {
   }
 }
 
-/** See `Write.strictVersion`. */
+/** Whether a condition on a key's version still counts as met, because the key was only renewed since that version. See `Write.strictVersion`. */
 function isOnlyRenewed(condition: Condition, keys: Keys): boolean {
   const stored = keys.get(condition.key)
   const since = stored && RENEWED.get(stored)

@@ -13,8 +13,8 @@ interface Deps {
 }
 
 /**
- * Tells a member when a lock has expired in a DCS that never expires one. The member counts the ttl on its own clock, from when it learned
- * of the last change of the leader key.
+ * Decides when the leader lock counts as expired in a DCS that deletes no key by itself, such as Kubernetes. The member measures `ttl` on its own
+ * clock, from the moment at which it learned of the last change of the leader key.
  */
 export class LockObserver {
   readonly #deps: Deps
@@ -40,12 +40,12 @@ export class LockObserver {
     })
   }
 
-  /** Like `see`, for an answer that may be older than what is known. */
+  /** Like `see`, for a value that may be stale. It is ignored unless its version is newer than the recorded one. */
   hear(leader: StoredValue | undefined): void {
     if (leader && (!this.#lock || Number(leader.version) > Number(this.#lock.version))) this.see(leader)
   }
 
-  /** `null`: this is not the version of the lock that was seen last. */
+  /** Whether this version of the lock has expired. `null`: it is not the version that this member saw last. */
   isOver({ version }: StoredValue): boolean | null {
     return version === this.#lock?.version ? this.overVersion !== null : null
   }
@@ -56,7 +56,7 @@ export class LockObserver {
   }
 }
 
-/** The keys as a member sees them that regards the lock of version `over` as expired. */
+/** Returns the keys without the leader key, if that key still has the expired version `over`. */
 export function withoutLock(keys: Keys, over: Version | null): Keys {
   if (over === null || keys.get(KEYS.leader)?.version !== over) return keys
   return new Map([...keys].filter(([key]) => key !== KEYS.leader))

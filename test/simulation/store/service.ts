@@ -8,14 +8,14 @@ export const STORE = 'store'
 
 /** A fault of the DCS, for one member or for all. */
 export type StoreTrouble =
-  /** It accepts requests and never answers. With `applies`, it still carries them out. */
+  /** The DCS accepts requests and never answers. With `applies`, it still carries them out. */
   | { readonly kind: 'hung'; readonly applies: boolean }
   | { readonly kind: 'slow'; readonly delayMs: number }
-  /** It answers with an error that leaves the outcome unknown, such as 429, 500 or a truncated document. */
+  /** The DCS answers with an error that leaves the outcome unknown, such as 429, 500 or a truncated document. */
   | { readonly kind: 'error'; readonly reason: string; readonly applies: boolean }
-  /** It answers 403, and does not carry out the request. */
+  /** The DCS answers 403, and does not carry out the request. */
   | { readonly kind: 'forbidden'; readonly reason: string }
-  /** It carries out the requests, but this share of its answers is lost. */
+  /** The DCS carries out the requests, but this share of its answers is lost. */
   | { readonly kind: 'lost-replies'; readonly share: number }
   /** Reads are answered from a copy that lags by `lagMs`. */
   | { readonly kind: 'stale'; readonly lagMs: number }
@@ -33,7 +33,7 @@ export class StoreService {
   readonly #network: Network
   readonly #scheduler: Scheduler
   readonly #rng: Rng
-  /** The current keys. All readers get the same object until the tree changes. */
+  /** A cached copy of the current keys. All readers get the same object until the tree changes. */
   #present: { readonly changes: number; readonly keys: Keys } | null = null
   readonly #troubles = new Map<string, StoreTrouble[]>()
 
@@ -45,7 +45,7 @@ export class StoreService {
     this.#rng = rng
   }
 
-  /** @param member `*` for all members @returns a function that ends the fault */
+  /** Begins a fault of the DCS for one member. @param member `*` for all members @returns a function that ends the fault */
   trouble(member: string, trouble: StoreTrouble): () => void {
     const list = this.#troubles.get(member) ?? []
     this.#troubles.set(member, list)
@@ -61,7 +61,7 @@ export class StoreService {
     return this.trouble(`${member}/renewal`, trouble)
   }
 
-  /** The keys for a member whose reads lag by `lagMs`, and whose own writes go up to `leastRevision`. */
+  /** The keys as they were `lagMs` ago, but at least at `leastRevision`, so that a member sees its own writes. */
   read(lagMs: number, leastRevision: number): Keys {
     const { tree } = this
     if (lagMs > 0) return tree.past(lagMs, leastRevision)
@@ -79,7 +79,7 @@ export class StoreService {
     return this.#network.isOpen(STORE, member) && !this.#troublesOf(member).some((one) => one.kind === 'hung')
   }
 
-  /** One request over the wire; `reply` may never be called. */
+  /** Sends one request over the simulated network. `reply` is not called if the request or its answer is lost, or the DCS hangs. */
   request<T>(
     member: string,
     what: 'renewal' | 'other',

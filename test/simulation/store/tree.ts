@@ -4,7 +4,7 @@ import type { Scheduler } from '../engine/scheduler.ts'
 export type Keys = ReadonlyMap<string, StoredValue>
 /** `renewed`: written again with the same text. */
 export type ChangeKind = 'created' | 'changed' | 'renewed' | 'deleted'
-/** @param author session that wrote it, `null` for an expiry or an operator */
+/** @param author the agent run that made the change, or `null` for an expiry or a change by hand */
 export type ChangeListener = (key: string, kind: ChangeKind, author: string | null) => void
 
 interface Session {
@@ -48,12 +48,12 @@ export class StoreTree {
     this.#endsSessions = endsSessions
   }
 
-  /** The map is live. A caller that wants to keep the keys makes a copy. */
+  /** The map changes with the tree. A caller that wants a snapshot must copy it. */
   get keys(): Keys {
     return this.#keys
   }
 
-  /** Grows with each change, a restored backup included. */
+  /** A counter that grows with each change of a key, including the changes made by restoring a backup. */
   get changes(): number {
     return this.#changes
   }
@@ -111,7 +111,7 @@ export class StoreTree {
     return this.#sessions.has(session)
   }
 
-  /** Ends the session before its time, as when a DCS loses it or an operator removes it. */
+  /** Ends the session and deletes its keys. This happens when it expires, when the DCS loses it, or when an administrator removes it. */
   revoke(id: string): void {
     const freeAt = this.#scheduler.now + (this.#sessions.get(id)?.delayMs ?? 0)
     this.#sessions.delete(id)
@@ -148,7 +148,7 @@ export class StoreTree {
     }
   }
 
-  /** Each session has one timer, which is set again if the session was renewed meanwhile. */
+  /** Ends the session when it expires. Each session has one timer, which is set again if the session was renewed meanwhile. */
   #watch(id: string, session: Session): void {
     if (session.watched) return
     session.watched = true

@@ -3,14 +3,14 @@ import type { Database } from './database.ts'
 
 export const SIDES = ['old', 'new'] as const
 export const LOOP_WAIT_MS = 10_000
-/** What docs/upgrade.md states, and a second for the messages. */
+/** How long both clusters may refuse clients after the cutover command dies: 10 s plus `loop_wait` (docs/upgrade.md), and 1 s for message delays. */
 const AFTER_TOOL_MS = 10_000 + LOOP_WAIT_MS + 1000
 const AFTER_FAULT_MS = AFTER_TOOL_MS + LOOP_WAIT_MS
 
 /** The invariants that must hold after every event. */
 export class Checks {
   readonly violations = new Set<string>()
-  /** The longest time for which no side was open, counted from the beginning of the move or the end of the last fault. */
+  /** The longest time for which neither cluster accepted clients, counted from the start of the cutover or from the end of the last fault. */
   longestClosedMs = 0
   moves = 0
   readonly #sides: Readonly<Record<Side, Database>>
@@ -27,7 +27,10 @@ export class Checks {
     return this.#sides.old.failovers + this.#sides.new.failovers
   }
 
-  /** An agent, a server or the store is out of order until then. A tool may stay dead. */
+  /**
+   * Records that an agent, a server or the DCS is faulty until `at`. A killed cutover command is not recorded, because the agents must recover
+   * without it.
+   */
   faultUntil(at: number): void {
     this.#healedAt = Math.max(this.#healedAt, at)
   }
@@ -53,7 +56,7 @@ export class Checks {
   #arrive(side: Side): void {
     this.#clients = side
     this.moves += 1
-    // A failover within the move loses what an asynchronous standby lacks, as at any other time.
+    // Missing rows are excused after a failover during the cutover. Any failover loses the commits that an asynchronous standby lacks.
     if (this.failovers > this.#failoversBefore) return
     const here = new Set(this.#sides[side].rows)
     if (this.#sides[otherSide(side)].rows.some((row) => !here.has(row))) this.violations.add('rows are missing')

@@ -1,17 +1,17 @@
 import type { SideServer } from '../../../src/upgrade/moving/side-server.ts'
 import { ServerRefused } from '../../../src/upgrade/server.ts'
 
-/** What the WAL of a side carries to its standby. Positions count rows. */
+/** The state of one cluster that is in its WAL, and so reaches its standby. In this model, a position is a number of rows, not an LSN. */
 interface Durable {
   step: number
   isOpen: boolean
   follows: boolean
-  /** How far it has applied the other side. */
+  /** The position up to which this cluster has applied the other cluster's rows: its replication origin. */
   origin: number
   sequence: number
 }
 
-/** Runs one statement on the server, after its way there. */
+/** Simulates one SQL statement: runs `work` on the server after a network delay. */
 export type Statement = <T>(name: keyof SideServer, work: () => T) => Promise<T>
 
 /** One cluster as the upgrade sees it: a primary, an asynchronous standby, a slot and a subscription. */
@@ -20,7 +20,7 @@ export class Database {
   readonly rows: number[] = []
   isUp = true
   failovers = 0
-  /** The position that the other side has confirmed. */
+  /** The position of this cluster's logical slot, up to which the other cluster has confirmed its rows. */
   slot = 0
   #standby: Durable
   #standbyRows = 0
@@ -35,7 +35,7 @@ export class Database {
     this.#standbyRows = this.rows.length
   }
 
-  /** PostgreSQL saves slots lazily, so a restart moves the slot back. @param kept the share of its position that the slot keeps */
+  /** Simulates a crash. PostgreSQL saves slots lazily, so the slot moves back. @param kept the share of its position that the slot keeps */
   restart(kept: number): void {
     this.slot = Math.floor(this.slot * kept)
   }
@@ -47,18 +47,18 @@ export class Database {
     this.failovers += 1
   }
 
-  /** @returns the rows that came a second time */
+  /** Applies the new rows of `sender`, as a subscription does. @returns the rows that this cluster already had */
   apply(sender: Database): readonly number[] {
     const sent = sender.rows.slice(Math.max(sender.slot, this.now.origin))
     const twice = sent.filter((row) => this.rows.includes(row))
     this.rows.push(...sent.filter((row) => !twice.includes(row)))
-    // Any of the applied changes may be a TRUNCATE ... RESTART IDENTITY.
+    // The sequence is reset, because any applied change could be a TRUNCATE ... RESTART IDENTITY.
     if (sent.length > 0) Object.assign(this.now, { origin: sender.rows.length, sequence: 0 })
     sender.slot = sender.rows.length
     return twice
   }
 
-  /** What the SQL of `src/upgrade/following/` does. */
+  /** Models the SQL of `src/upgrade/following/` on this cluster. */
   server(run: Statement): SideServer {
     const change = (name: keyof SideServer, step: number, changes: Partial<Durable>): Promise<void> =>
       run(name, () => {

@@ -18,7 +18,7 @@ import { Scheduler } from '../engine/scheduler.ts'
 import { Checks, LOOP_WAIT_MS, SIDES } from './checks.ts'
 import { Database } from './database.ts'
 
-/** After a failover the clients are not moved any more, so there are many short worlds. */
+/** How long one seed is simulated. A failover prevents all further cutovers, so many short runs test more than one long run. */
 export const WORLD_MS = 600_000
 const CALL_LIMIT_MS = 5000
 const FAULT_MEAN_MS = 12_000
@@ -42,11 +42,14 @@ export interface Plant {
   readonly agentsOnlyAnswer?: boolean
 }
 
-/** Two clusters, the keepers of their leaders, and tools that move the clients to and fro. Faults strike at the messages of a move. */
+/**
+ * Simulates a logical upgrade: two clusters, the `UpgradeKeeper` in each leader's agent, and commands ("tools") that cut the clients over and back
+ * again. Faults begin when a message is sent, mostly during a cutover.
+ */
 export class UpgradeWorld {
   readonly #sides = { old: new Database(true), new: new Database(false) }
   readonly checks = new Checks(this.#sides)
-  /** Each fault, with the message at which it struck. */
+  /** A log of the faults, each with the name of the message at which it began. */
   readonly faults: string[] = []
   readonly #scheduler = new Scheduler()
   readonly #host = new HostClock(this.#scheduler, 0, 0)
@@ -107,7 +110,7 @@ export class UpgradeWorld {
     process.after(0, cycle)
   }
 
-  /** Skips the command's check of `status`, because the move has to be safe without it. */
+  /** Runs one cutover command. It skips the real command's preliminary check of `status`, because the cutover has to be safe without that check. */
   async #runTool(process: Process): Promise<void> {
     const clock = new ProcessClock(this.#host, process)
     const { signal } = new AbortController()
@@ -172,7 +175,7 @@ export class UpgradeWorld {
     }
   }
 
-  /** A message arrives also when its sender has given up, or has died. */
+  /** Sends a message and waits for its answer. The message arrives even if its sender has timed out or died meanwhile. */
   #send<T>(
     from: Process,
     call: { readonly name: string; readonly late: T; readonly limit?: Limit },
@@ -195,7 +198,7 @@ export class UpgradeWorld {
     )
   }
 
-  /** Between any two statements clients may write wherever they get in, and replication may go on. */
+  /** Simulates the activity between two statements: clients may write to any cluster that accepts them, and replication may advance. */
   #live(): void {
     const { checks } = this
     for (const side of SIDES) {
@@ -213,7 +216,7 @@ export class UpgradeWorld {
     }
   }
 
-  /** @returns by how much the message is delayed */
+  /** Injects a random fault as `message` is sent. @returns the extra delay of that message, in milliseconds */
   #strike(message: string): number {
     const [fault, side, ms] = [this.#rng.pick(FAULTS), this.#rng.pick(SIDES), this.#rng.exponential(FAULT_MEAN_MS)]
     const isTool = fault === 'tool killed' || fault === 'tool frozen'

@@ -38,12 +38,15 @@ export class Agent {
   readonly process: Process
   readonly postgres: SimPostgres
   readonly dcs: Store
-  /** The simulated DCS has no leader, so the requests to pass that role on are only counted. */
+  /** How often the agent has asked to hand the Raft leadership to another member. The simulated DCS has no leader, so nothing else happens. */
   raftHandOvers = 0
   readonly fastFailover: FastFailover
   readonly ha: Ha
   readonly routers: SimRouters
-  /** The program closes its REST server before it stops PostgreSQL. Only the check of the forecast asks this. */
+  /**
+   * Whether the agent still answers `status`. The real agent closes its REST server before it stops PostgreSQL. Only the checks of `status` read
+   * this.
+   */
   servesStatus = true
   readonly #loop = new Loop()
   readonly #ending = new AbortController()
@@ -140,7 +143,7 @@ export class Agent {
     return this.#ending.signal.aborted
   }
 
-  /** Starts as the program does: the first cycle runs now. */
+  /** Starts the agent's main loop, after a random startup time. */
   start(): void {
     this.process.after(this.#world.rng.between(50, 300), () => void this.#main())
   }
@@ -186,7 +189,10 @@ export class Agent {
     this.kill()
   }
 
-  /** The program always checks. Here only namesakes do, because it costs every start a round trip. */
+  /**
+   * Waits until no other agent uses this member's name, and returns false if one keeps using it. The real agent checks this at every start. The
+   * simulator does so only while the member has a clone, to save a round trip at all other starts.
+   */
   async #awaitOwnName(): Promise<boolean> {
     const { clock, peers } = this.ha
     const { signal } = this.#ending

@@ -8,11 +8,11 @@ import type { Timer } from '../engine/scheduler.ts'
 import type { Host } from './host.ts'
 import type { World } from './world.ts'
 
-/** Its name in the network. */
+/** The name of the application's host in the simulated network. */
 const NAME = 'app'
 const LOOK_MS = 500
 const HOLD_LIMIT_MS = 20_000
-/** A small process beside the router releases the clients this long after the limit, whatever has become of the router. */
+/** A small process beside the router releases the held clients this long after `HOLD_LIMIT_MS`, even if the router is dead or frozen. */
 const DEAD_MAN_MS = 5000
 /** The chance that a member's answer comes too late or not at all. */
 const UNHEARD = 0.02
@@ -20,7 +20,7 @@ const UNHEARD = 0.02
 const KILLED = 1 / 600
 const FROZEN = 1 / 600
 const RESTART_MS = 5000
-/** The chance that a transaction lasts longer than the primary waits. */
+/** The chance that the router cannot confirm a hold in time, because a client's transaction lasts longer than the primary waits. */
 const BUSY = 0.05
 
 const UNKNOWN: MemberSeen = { picture: null, isHeard: false, isTried: false, refuses: false }
@@ -32,7 +32,7 @@ export class Application {
   #router: Process
   #route: Route
   readonly #seen = new Map<string, MemberSeen>()
-  /** This is the state of the pooler, which survives the router. */
+  /** The member to which the pooler sends clients. This is state of the pooler, so it survives a restart of the router. */
   #leadsTo: string | null = null
   #waitingSince: number | null = null
   #deadMan: Timer | null = null
@@ -45,17 +45,17 @@ export class Application {
     this.#router.after(LOOK_MS, () => this.#look())
   }
 
-  /** Whether the router has a request open at that host. */
+  /** Whether the router has a long-polling request open at the agent of `host`. */
   isListening(host: Host): boolean {
     return this.#router.isRunning && this.#world.network.isOpenBothWays(NAME, host.name)
   }
 
-  /** A member has news, and answers the request that it kept open. */
+  /** The agent of `host` answers the router's long-polling request, because its routing state has changed. */
   hear(host: Host): void {
     this.#world.network.send(host.name, NAME, () => this.#router.deliver(() => this.#decide()))
   }
 
-  /** What is wrong although the cluster is healthy. `null`: clients reach the primary. */
+  /** Describes why the clients do not reach `primary`, or returns `null` if they do. */
   illness(primary: string): string | null {
     if (this.#waitingSince !== null) return 'clients of the pooler wait'
     return this.#leadsTo === primary ? null : `clients of the pooler are led to ${this.#leadsTo ?? 'nobody'}`

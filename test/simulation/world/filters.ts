@@ -7,8 +7,8 @@ import type { PostgresPorts } from '../../../src/ports/postgres.ts'
 import type { Host } from './host.ts'
 
 /**
- * Filters sit between the code under test and its ports. With them a scenario disables a safeguard by hiding its input, or spoils an answer
- * at a chosen moment, without a second version of the code.
+ * Filters wrap the ports of the agent under test. A scenario uses them to disable a safeguard by hiding its input, or to falsify an answer at a
+ * chosen moment, without changing the agent's code.
  */
 export interface Filters {
   clock(clock: Clock, host: Host): Clock

@@ -36,7 +36,7 @@ export class LeaseGuard {
     return this.isArmed ? this.#firesAt : null
   }
 
-  /** The guard ends and cannot be started again. An agent that relies on it has to notice. */
+  /** Fault: the guard ends and cannot be started again until `repair`. An agent that relies on the guard has to notice this. */
   break(): void {
     this.#isBroken = true
     this.disarm()

@@ -13,9 +13,9 @@ const DRIFT_PPM = 200
 
 /** A machine with clocks, a disk with PostgreSQL on it, a lease guard and usually an agent. */
 export class Host {
-  /** Its address. */
+  /** The host's address in the simulated network. */
   readonly name: string
-  /** The name in its configuration. Only a clone's differs from its address. */
+  /** The member name in the agent's configuration. It differs from `name` only for a cloned member. */
   readonly member: string
   readonly clock: HostClock
   readonly server: PgServer
@@ -25,11 +25,11 @@ export class Host {
   isUp = true
   refusesWhileDown = false
   agent: Agent | null = null
-  /** The last dynamic configuration that an agent here knew: it is kept in a file. */
+  /** The last dynamic configuration that an agent on this host knew. A real agent keeps it in a file, so it survives a restart. */
   dynamicConfig: JsonObject | null = null
   /** The number of agents that were started here so far. */
   incarnations = 0
-  /** An agent here has found its name free, although another host has it too. */
+  /** Whether an agent on this host has passed the startup check for a duplicate name, although another host uses the same member name. */
   hasHadItsName = false
 
   constructor(name: string, around: PgSurroundings, rng: Rng, tags: Tags, member = name) {

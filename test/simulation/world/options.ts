@@ -5,21 +5,23 @@ import type { RemovalSettings } from '../../../src/postgres/core/rewind-outcome.
 import type { PgTempo } from '../pg/surroundings.ts'
 import type { StoreStyle } from '../store/styles.ts'
 
-/** Short leases are allowed here, because the guard is always on unless a scenario disables it. */
+/**
+ * The smallest timing settings that the simulated agents accept. A short `ttl` is safe because the lease guard is on, unless a scenario disables it.
+ */
 export const MINIMUM_TIMING: Timing = { ttl: 5, loopWait: 1, retryTimeout: 1 }
 
 export interface WorldOptions {
   readonly seed: string
   readonly members: readonly string[]
   readonly tags: Readonly<Record<string, Tags>>
-  /** Member name to site. */
+  /** The site of each member, by member name. */
   readonly sites?: Readonly<Record<string, string>>
   /** The dynamic configuration with which the cluster is bootstrapped. */
   readonly dynamicConfig: JsonObject
   readonly store: StoreStyle
   /** The DCS is the embedded Raft, with one witness. */
   readonly witness?: boolean
-  /** It is a standby cluster: `REMOTE` is the primary that it copies. */
+  /** The cluster is a standby cluster, which follows the external primary `REMOTE`. */
   readonly standby?: boolean
   /** Another site will share the network. The checks and clients of this world then see only its own servers. */
   readonly hasPartner?: boolean

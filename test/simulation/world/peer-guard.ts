@@ -9,7 +9,9 @@ import type { Host } from './host.ts'
 
 type Machine = Pick<Host, 'clock' | 'server' | 'guard'>
 
-/** The guard of the peer lease, as a model. Like the real one it knows one postmaster, and outlives agents. */
+/**
+ * A model of the guard that suspends PostgreSQL when the peer lease expires. Like the real guard, it is bound to one postmaster and outlives agents.
+ */
 export class SimPeerGuard implements PeerGuard {
   readonly #host: Machine
   readonly #onResume: () => void
@@ -19,7 +21,7 @@ export class SimPeerGuard implements PeerGuard {
   #timer: Timer | null = null
   #isSuspended = false
   suspensions = 0
-  /** What the agent measures. The model itself suspends at once. */
+  /** The time to suspend PostgreSQL that the agent measures for this guard, or the error of that measurement. The model itself suspends at once. */
   takesMs: number | string = 2
   terms: LeaseTerms | null = null
 
@@ -103,7 +105,7 @@ export class SimPeerGuard implements PeerGuard {
 
 const START_MS = 30
 
-/** The guard as one agent sees it: its process takes a moment to report that it watches. */
+/** Wraps the guard so that it reports that it is watching only `START_MS` after `bind`, as a real process that has to start would. */
 export function startingSlowly(guard: PeerGuard, clock: Clock): PeerGuard {
   let isStarting = false
   return overriding(guard, {

@@ -25,11 +25,12 @@ export function startRemotePrimary(around: PgSurroundings): PgServer {
 }
 
 /**
- * The other site numbers its timelines independently. Two timelines with the same number cannot be told apart, and would need a new copy by hand.
+ * How far the external primary's new timeline number lies ahead of this cluster's. The two sites number their timelines independently, and the gap
+ * avoids equal numbers. PostgreSQL cannot tell two timelines with the same number apart, so a DBA would have to make a new copy.
  */
 const AHEAD = 20
 
-/** Promotes a copy of this server outside the cluster. Its history diverges from here on. */
+/** Starts a promoted copy of `files` as the external primary `REMOTE`. Its history diverges from the cluster's from here on. */
 export function openRemoteCopy(around: PgSurroundings, files: DataFiles): PgServer {
   const { position } = files
   const server = new PgServer(REMOTE, around)

@@ -3,10 +3,10 @@ import type { RaftGroup } from '../../../src/ports/insight.ts'
 import { HostClock } from '../engine/clock.ts'
 import type { Scheduler } from '../engine/scheduler.ts'
 
-/** Its name in the network, and its Raft address. A member's address is its name too. */
+/** The witness's name in the simulated network. As for the members, that name is also its Raft address. */
 export const WITNESS = 'witness'
 
-/** A Raft witness as fast failover sees it. The DCS stays a node of its own, so it can fail independently. */
+/** A Raft witness in its role as a voter of fast failover. The simulated DCS is a separate node, so it can fail independently of this witness. */
 export class SimWitness {
   readonly #clock: HostClock
   #tickets = 0

@@ -50,7 +50,7 @@ export class World {
   readonly coverage = new Coverage()
   /** The primary that a standby cluster copies. `null`: this is not a standby cluster, or not any more. */
   remote: PgServer | null
-  /** A second machine with a member's name. It is not among `hosts`, so no other fault hits it. */
+  /** A cloned member: a second machine with a member's name. It is not among `hosts`, so the random faults never hit it. */
   clone: Host | null = null
   #ended = false
 
@@ -148,7 +148,7 @@ export class World {
     await this.scheduler.run(this.scheduler.now + ms, () => this.violations.found.length > 0)
   }
 
-  /** Runs until the condition holds; looks every `stepMs`. @returns whether it did within the limit */
+  /** Runs until the condition holds, checking it every `stepMs`. @returns whether it held within `limitMs` */
   async until(condition: () => boolean, limitMs: number, stepMs = 100): Promise<boolean> {
     let held = condition()
     if (held) return true
@@ -173,12 +173,12 @@ export class World {
     this.remote?.kill()
   }
 
-  /** An operator has interfered with the cluster, so these invariants are suspended until it has recovered. */
+  /** Excuses these violations until the cluster has recovered, because a DBA has interfered with it. */
   handsIn(what: readonly Exempted[]): void {
     for (const one of what) this.exemptions.allow(one, Number.POSITIVE_INFINITY)
   }
 
-  /** The cluster has one primary, and all members stream from it, so the exemptions end. */
+  /** Ends the exemptions of `handsIn`. It is called when the cluster has one primary again, from which all members stream. */
   wholeAgain(): void {
     const [primary] = this.singleWriter.writers()
     if (primary) this.durability.settle(primary)

@@ -4,7 +4,7 @@ import type { Rng } from '../engine/random.ts'
 import type { Scheduler } from '../engine/scheduler.ts'
 import type { PgServer } from '../pg/server.ts'
 
-/** Clients that commit rows on every server that takes them, and remember what was acknowledged. */
+/** Simulated clients. They commit rows on every writable server, and report each acknowledged commit to the durability check. */
 export class Writer {
   readonly #scheduler: Scheduler
   readonly #rng: Rng

@@ -8,7 +8,7 @@ import type { Plant } from './plants.ts'
 /** The folders that the Raft simulation needs. */
 const PARTS = ['src/cluster', 'src/ports', 'src/raft', 'test/simulation/engine', 'test/simulation/raft']
 
-/** Loads the simulation with a planted bug. It changes a copy of the compiled modules, so the real ones stay untouched. */
+/** Loads the Raft simulation with one deliberate bug. The bug is edited into a copy of the compiled modules, so the real ones stay untouched. */
 export async function worldWith(
   plant: Plant,
 ): Promise<{ readonly World: typeof RaftWorld; readonly remove: () => void }> {

@@ -3,7 +3,7 @@ export interface Plant {
   readonly name: string
   /** The compiled module, relative to the root of the sources. */
   readonly file: string
-  /** The first of each pair must stand in the file exactly once. */
+  /** The `text` of each pair must occur in the file exactly once. */
   readonly edits: readonly (readonly [text: string, instead: string])[]
   /** The simulation finds the bug within this many seeds. */
   readonly seeds: number
@@ -13,23 +13,23 @@ const CORE = 'src/raft/core'
 const KV = 'src/raft/kv'
 const REPLICA = 'src/raft/replica/replica.js'
 
-/** Bugs that real implementations had, or that a single line of our code prevents. */
+/** Bugs that other Raft implementations have had, or that only a single line of Matriarch's code prevents. */
 export const PLANTS: readonly Plant[] = [
   // Elections.
   {
-    name: 'two votes in one term',
+    name: 'a member votes twice in one term',
     file: `${CORE}/election.js`,
     edits: [['state.hardState.vote ?? state.leader ?? from', 'from']],
     seeds: 60,
   },
   {
-    name: 'a vote for who has a shorter log',
+    name: 'a member votes for a candidate with a shorter log',
     file: `${CORE}/log.js`,
     edits: [['lastTerm > this.lastTerm || (lastTerm === this.lastTerm && lastIndex >= this.lastIndex)', 'true']],
     seeds: 60,
   },
   {
-    name: 'a vote for who has more entries of an older term',
+    name: 'a member votes for a candidate whose log is longer but ends in an older term',
     file: `${CORE}/log.js`,
     edits: [
       [
@@ -40,7 +40,7 @@ export const PLANTS: readonly Plant[] = [
     seeds: 60,
   },
   {
-    name: 'no question before an election',
+    name: 'a member starts an election without a pre-vote',
     file: `${CORE}/duties.js`,
     edits: [
       ['import { preCampaign }', 'import { campaign, preCampaign }'],
@@ -49,7 +49,7 @@ export const PLANTS: readonly Plant[] = [
     seeds: 60,
   },
   {
-    name: 'a leader that hears nobody goes on leading',
+    name: 'a leader that hears no majority does not step down',
     file: `${CORE}/duties.js`,
     edits: [['hearsMajority(state, state.log.membership)', 'true']],
     seeds: 60,
@@ -62,26 +62,26 @@ export const PLANTS: readonly Plant[] = [
     seeds: 60,
   },
   {
-    name: 'a slow sync is taken for the failure of its member',
+    name: 'a slow fsync is mistaken for the failure of a member',
     file: `${CORE}/raft.js`,
     edits: [['state.syncTicks += 1', '']],
     seeds: 60,
   },
   // Replication.
   {
-    name: 'an append is taken without looking at the entry before it',
+    name: 'a follower accepts an append without checking the term of the preceding entry',
     file: `${CORE}/following.js`,
     edits: [['!log.matches(prevIndex, prevTerm)', 'prevIndex > log.lastIndex']],
     seeds: 60,
   },
   {
-    name: 'a heartbeat commits what the follower may not have',
+    name: "a heartbeat makes a follower commit entries that may differ from the leader's",
     file: `${CORE}/following.js`,
     edits: [['if (log.matches(commit, term))', 'log.committed = log.lastIndex; if (log.matches(commit, term))']],
     seeds: 60,
   },
   {
-    name: 'what was replaced while it was written counts as written',
+    name: 'log entries that were replaced during a disk write count as persisted',
     file: `${CORE}/log.js`,
     edits: [['this.#divergeAfter(from - 1)', 'this.#saved = Math.min(this.#saved, from - 1)']],
     seeds: 60,
@@ -96,7 +96,7 @@ export const PLANTS: readonly Plant[] = [
     seeds: 60,
   },
   {
-    name: 'two changes of the membership at once',
+    name: 'a membership change may begin before the previous one is committed',
     file: `${CORE}/raft.js`,
     edits: [['log.membershipIndex > log.committed || log.term(log.committed) !== hardState.term', 'false']],
     seeds: 60,
@@ -128,7 +128,7 @@ export const PLANTS: readonly Plant[] = [
     seeds: 60,
   },
   {
-    name: 'a leader that has just started believes leases to be over',
+    name: 'a leader that has just started treats running leases as expired',
     file: REPLICA,
     edits: [['this.#leases.look(this.#kvs.leases, options.now())', 'this.#leases.look(this.#kvs.leases, 0)']],
     seeds: 60,
