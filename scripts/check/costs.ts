@@ -7,22 +7,22 @@ export interface Cost {
   readonly seconds: number
   /** How many CPUs the job keeps busy on average, with a margin for its bursts. */
   readonly cpus: number
-  /** Jobs of one lane run one after the other. */
+  /** Jobs with the same `lane` never run at the same time. */
   readonly lane?: string
 }
 
 const ALONE = Number.POSITIVE_INFINITY
-/** A job that only computes needs no margin. On two CPUs, two of them fit beside a cluster. */
+/** The `cpus` of a job that only computes, and so needs no margin. On two CPUs, two such jobs fit beside a test that runs a cluster. */
 export const COMPUTING = 0.75
 
-/** By `SUITE:FILE` or `SUITE:COMMAND`. For each field, the first row that matches and has it counts. */
+/** The patterns match `SUITE:FILE` or `SUITE:COMMAND`. Each field of a job's cost comes from the first matching row that has that field. */
 const COSTS: readonly (readonly [patterns: readonly string[], Partial<Cost>])[] = [
-  // They stress the machine on purpose. Under npm 10, publint rebuilds dist/, which other jobs copy.
+  // Chaos and siege load the machine on purpose. Under npm 10, `package-contents` runs publint, which rebuilds dist/ while other jobs copy it.
   [['chaos:*', 'siege:*', 'static:package-contents'], { cpus: ALONE }],
   [['nodes:**'], { cpus: ALONE, seconds: 1300 }],
   // Beside other jobs the emulated host misses heartbeats, and fast failover disarms itself.
   [['installation:**/kernel'], { cpus: ALONE, seconds: 1300 }],
-  // They make network namespaces or mounts, or boot whole hosts.
+  // These tests make network namespaces or mounts, or boot whole hosts.
   [
     [
       'installation:**',
@@ -55,12 +55,12 @@ const COSTS: readonly (readonly [patterns: readonly string[], Partial<Cost>])[] 
     { seconds: 60 },
   ],
   [['sim:sim-*', 'sim:**/museum', 'sim:**/plants', 'sim:**/fast-failover'], { seconds: 45 }],
-  // They mostly wait for elections and leases.
+  // These tests mostly wait for elections and leases.
   [
     ['unit:src/dcs/raft/contract', 'unit:src/raft/node/node', 'unit:src/raft/node/succession'],
     { seconds: 14, cpus: 0.25 },
   ],
-  // They mostly wait for timeouts, and use a tenth of a CPU.
+  // These tests mostly wait for timeouts, and use a tenth of a CPU.
   [
     [
       'unit:src/dcs/etcd3/mirror',
@@ -70,7 +70,7 @@ const COSTS: readonly (readonly [patterns: readonly string[], Partial<Cost>])[] 
     ],
     { seconds: 13, cpus: 0.25 },
   ],
-  // They take about ten seconds. In the order of their names, the last of them would end the run alone.
+  // These tests take about ten seconds. With the usual estimate for unit tests, one of them would start late and delay the end of the run.
   [['unit:**/lease-guard', 'unit:**/restore-command/wrapper'], { seconds: 10 }],
   [['static:test/**', 'unit:**', ...SHORT_SIMULATIONS.map((file) => `sim:${file}`)], { seconds: 2, cpus: 0.5 }],
   [['tools:**'], { seconds: 2, cpus: 0.65 }],
@@ -78,7 +78,7 @@ const COSTS: readonly (readonly [patterns: readonly string[], Partial<Cost>])[] 
   [['site:**'], { seconds: 40, cpus: 1 }],
   [['packages:**', 'aws:**'], { seconds: 10, cpus: 1 }],
   [['**.pg', '**.etcd'], { seconds: 20, cpus: 0.65 }],
-  // They build the project, or run three servers of a heavy DCS beside the cluster.
+  // These tests build the project, or run three servers of a heavy DCS beside the cluster.
   [['release:**', 'kubernetes:**', 'zookeeper:**', 'consul:**'], { cpus: 0.7 }],
 ]
 

@@ -1,4 +1,4 @@
-// Turns the table and the options into the jobs of one run. A job is one process: a test file or a command.
+// Turns the table in tiers.ts and the command-line options into the jobs of one run. A job is one process: a test file or a command.
 import { type Cost, costOf } from './costs.ts'
 import { NEED_OF_DCS, type Need } from './needs.ts'
 import type { Dcs, Options } from './options.ts'
@@ -8,9 +8,9 @@ import { type Row, TABLE, type Tier } from './tiers.ts'
 export interface Job extends Cost {
   readonly suite: string
   readonly tier: Tier
-  /** The source of the test file, or the name of the command. */
+  /** The path of the test's source file, or the name of the command. */
   readonly name: string
-  /** The test file as the table names it, or the name of the command. */
+  /** The test file as tiers.ts names it, without `.test.ts`, or the name of the command. */
   readonly key: string
   readonly work: { readonly test: string } | { readonly command: readonly string[] }
   readonly needs: readonly Need[]

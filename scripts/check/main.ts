@@ -30,7 +30,7 @@ import { SUITES } from './tiers.ts'
 
 const WRONG_USAGE = 2
 const MISSING = 3
-/** There are enough groups that the longest one does not run alone at the end. */
+/** The unit tests of pure code are merged into this many processes. With fewer, the longest group would still run when all other jobs have ended. */
 const PURE_GROUPS = 6
 const FAST_CHECKS = ['types', 'lint', 'format']
 
@@ -96,7 +96,9 @@ function restartWith(version: string): number {
   return spawnSync(node.found, process.argv.slice(1), { stdio: 'inherit', env }).status ?? 1
 }
 
-/** Tests beside the sources and simulation tests import compiled modules. Only those of `init` start a program of `dist/`. */
+/**
+ * Whether a job needs the bundles in `dist/`. Tests under `src/` and simulation tests do not, except those of `init`, which start a bundled program.
+ */
 function usesBundles({ key }: Job): boolean {
   return key.startsWith('src/agent/init/') || !matches(key, ['src/**', 'test/simulation/**', 'pure-*'])
 }
@@ -132,7 +134,7 @@ async function runJobs(
     return runJob(job, {
       node,
       variables: { ...variables, ...(job.dcs && { MATRIARCH_TEST_DCS: job.dcs }), ...(await packagesFor(job.suite)) },
-      // Only a job that hangs comes near this. Each case has a limit of its own.
+      // Only a job that hangs comes near this limit, because each test case has a shorter limit of its own.
       limitMs: (job.tier === 'long' ? 40 : 15) * MINUTE,
       isStrict: isCi,
       onFailure: (text) => report.failure(job, text),

@@ -27,7 +27,7 @@ import { BUILT } from './test-files.ts'
 
 type Find = (options: Options) => Environment | undefined
 
-/** The needs are looked for in this order, because later ones use the programs of earlier ones. Each error names the remedy. */
+/** How to find each need. They are looked for in this order, because later needs use the programs of earlier ones. Each error names the remedy. */
 const FINDS = {
   root() {
     if (process.getuid?.() !== 0) throw new Error('these tests mount file systems and make network namespaces')
@@ -97,7 +97,7 @@ const FINDS = {
     tini()
   },
   kubelets(options) {
-    // No installation can remedy that, so the test skips.
+    // A missing cgroup v1 cannot be installed, so it is no error here, and the tests skip.
     if (!hasCgroupV1()) return
     bootstrap('command -v iptables || install_packages iptables', options)
     const obstacle = whyNoNodes()
@@ -134,10 +134,10 @@ export const NEED_OF_DCS: Readonly<Record<string, readonly Need[]>> = {
   zookeeper: ['ZooKeeper'],
 }
 
-/** Without these, single cases skip and the rest of their files runs. */
+/** If one of these needs is missing, only the cases that use it skip, and the rest of their test files runs. */
 export const OPTIONAL: readonly Need[] = ['tools', 'promtool']
 
-/** @param goesOn whether to look for the rest when this one is missing; without a network each download would fail in turn */
+/** @param goesOn whether to look for the remaining needs after the given one is missing; without a network each download would fail in turn */
 export function provision(needs: ReadonlySet<Need>, options: Options, goesOn: (missing: Need) => boolean): Provisions {
   const provisions = new Map<Need, Found<Environment | undefined>>()
   for (const [need, find] of Object.entries(FINDS) as [Need, Find][]) {
@@ -149,7 +149,7 @@ export function provision(needs: ReadonlySet<Need>, options: Options, goesOn: (m
   return provisions
 }
 
-/** Later needs override earlier ones. */
+/** Merges the environments of a job's needs. Later needs override earlier ones. */
 export function environmentOf(needs: readonly Need[], provisions: Provisions): { node: string; variables: Variables } {
   const parts = needs.flatMap((need) => {
     const result = provisions.get(need)
@@ -182,7 +182,7 @@ function ownPostgres(options: Options): readonly [bin: string, user: string] {
   return [options.pg ? postgresBin(options.pg) : bin, user]
 }
 
-/** Runs functions of scripts/bootstrap.sh. Only `--provision` may use sudo. @returns what they print */
+/** Runs functions of scripts/bootstrap.sh, which may use sudo only with `--provision`. @returns what the functions print */
 function bootstrap(script: string, { provision: maySudo }: Options): string {
   const whole = `. scripts/bootstrap.sh; die() { echo "$*"; exit 1; }; may_sudo=${maySudo}; ${script}`
   const { status, stdout } = spawnSync('bash', ['-c', whole], {

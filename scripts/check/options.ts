@@ -7,7 +7,7 @@ export const DCS_NAMES = ['etcd3', 'etcd', 'raft', 'consul', 'kubernetes', 'zook
 export type Dcs = (typeof DCS_NAMES)[number]
 
 const MOST_SHARDS = 100
-/** The upper limit of the default. More test processes would use up the ports of MATRIARCH_PORTS. */
+/** The default of `--cpus` is at most this, because more test processes would use up the ports of MATRIARCH_PORTS. */
 const MOST_CPUS = 8
 
 export interface Options {
@@ -19,7 +19,7 @@ export interface Options {
   readonly list: boolean
   readonly skipMissing: boolean
   readonly only: readonly string[]
-  /** Test files and commands. */
+  /** The test files and commands that the command line names. */
   readonly names: readonly string[]
   readonly cpus: number
   readonly shard: { readonly index: number; readonly count: number } | undefined

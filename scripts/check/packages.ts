@@ -1,4 +1,4 @@
-// The packages that the suites `packages`, `installation` and `debian-13` try. They are made once in a run, when the first test asks.
+// Builds the packages that the suites `packages`, `installation` and `debian-13` test. They are built once in a run, when a test first needs them.
 import { mkdtempSync, readdirSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
@@ -17,9 +17,9 @@ export function fetchPackageContents(): void {
   }
 }
 
-/** By suite. @returns how the tests learn where the packages are */
+/** For each suite, the function that builds its packages. It returns the environment variables that tell the tests where they are. */
 export const PACKAGE_MAKERS: Readonly<Record<string, (folder: string) => Promise<Variables>>> = {
-  /** One package of each kind but the .deb with Node.js; the .rpm for the other kind of processors. */
+  /** Builds the tarball and the .deb without Node.js for this machine's architecture, and the .rpm for the other architecture. */
   async packages(folder) {
     const other = process.arch === 'x64' ? 'arm64' : 'x64'
     const kinds = { tar: process.arch, small: process.arch, ...(runs('rpmbuild', '--version') ? { rpm: other } : {}) }
@@ -51,7 +51,7 @@ export const PACKAGE_MAKERS: Readonly<Record<string, (folder: string) => Promise
   },
 }
 
-/** Hardly compressed. @throws with the output of packaging/build.mjs */
+/** Builds a package with little compression, to save time. @throws with the output of packaging/build.mjs */
 async function makePackage(out: string, args: readonly string[], TMPDIR: string): Promise<void> {
   const said: string[] = []
   const words = ['packaging/build.mjs', '--fast', '--out', out, ...args]

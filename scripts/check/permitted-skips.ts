@@ -27,7 +27,7 @@ const PERMITS: readonly Permit[] = [
     reason: /wal-g/,
   },
 
-  // The rule does not apply to this DCS or to this version of PostgreSQL.
+  // These cases do not apply to the DCS or the PostgreSQL version under test.
   { files: ['src/dcs/kubernetes/contract.kubernetes', 'test/simulation/store/dcs'], reason: /^members are pods/ },
   { files: ['test/patroni/replication'], reason: /^the lab writes keys into etcd v3 only$/ },
   {
@@ -35,7 +35,7 @@ const PERMITS: readonly Permit[] = [
     reason: /^this PostgreSQL has no /,
   },
 
-  // The machine decides: only the very compiler that built the lease guard builds the same bytes.
+  // These cases need what a machine may lack. For example, only the compiler that built the lease guard reproduces its exact bytes.
   { files: ['src/fence/guard-binaries'], reason: /-gcc .* is not installed$/ },
   { files: ['test/installation/long/host-changes'], reason: /^Debian has no newer PostgreSQL/ },
   { files: ['src/api/rest-server'], reason: /^this machine has no IPv6$/ },

@@ -53,8 +53,8 @@ export function say(line: string): void {
 }
 
 /**
- * The command's output goes through a pipe even if we have a terminal, so that tests behave as they do in CI. In a terminal, Node tells
- * them to write in colours.
+ * Runs a command with a time limit. Its output goes through a pipe even if we have a terminal, because Node would otherwise make the tests write in
+ * colours, unlike in CI.
  * @returns the exit status; `TOO_LONG` or `INTERRUPTED` for a command that we ended, with its process group
  */
 export async function run(
@@ -92,7 +92,7 @@ export async function run(
   enders.delete(interrupt)
   for (const timer of timers) clearTimeout(timer)
   if (verdict !== undefined && child.pid !== undefined) send(-child.pid, 'SIGKILL')
-  // This waits for all of its output, unless a process that it left running holds the pipe open.
+  // This waits for the rest of the command's output, but at most 5 s, because a process that the command left running may hold the pipe open.
   await Promise.race([closed, sleep(5000, null, { ref: false })])
   for (const stream of streams) stream.destroy()
   return verdict ?? code
@@ -102,7 +102,7 @@ function send(pid: number, signal: NodeJS.Signals): void {
   try {
     process.kill(pid, signal)
   } catch {
-    // It has ended by itself.
+    // The process has already ended.
   }
 }
 
@@ -113,7 +113,7 @@ export function temporaryFolder(): string {
   return directory
 }
 
-/** Uses `rm`, which does not follow a link that another user puts in the place of a folder meanwhile. */
+/** Uses `rm`, which does not follow a symbolic link that another user puts in the place of a folder during the removal. */
 export async function removeTree(path: string): Promise<void> {
   for (let attempt = 0; attempt < 10; attempt += 1) {
     try {

@@ -1,4 +1,4 @@
-// What a run prints: each job as it ends, then the slowest files, the failures and the sum.
+// What a run prints: each job as it ends, then the slowest files, the failures and the totals.
 import { loadavg } from 'node:os'
 import { type Counts, describe, NONE, sum } from './counts.ts'
 import type { Job } from './jobs.ts'
@@ -36,7 +36,10 @@ export class Report {
     print([title, ...result.lines.map(indented)].join('\n'))
   }
 
-  /** Its last line is `N passed, N failed`. @param leftOut each counts as skipped */
+  /**
+   * Prints the summary, whose last line is `N passed, N failed`. @param leftOut one line for each job that lacked a need and did not run; each counts
+   * as a skip
+   */
   summary(leftOut: readonly string[], notStarted: number): Counts {
     const slowest = this.#ended.toSorted((a, b) => b.seconds - a.seconds).slice(0, SLOWEST)
     print(`\nThe run took ${this.#clock()}. The slowest:`)
@@ -54,7 +57,7 @@ export class Report {
   #rerun({ suite, name }: Job): string {
     const { all, pg, node, dcs } = this.#options
     const versions = Object.entries({ pg, node, dcs }).flatMap(([key, value]) => (value ? [`--${key} ${value}`] : []))
-    // A group of pure files has no source to name.
+    // A job `pure-N` merges many test files, so no single file can be named to run it again.
     const which = name.startsWith('pure-') ? ['--fast'] : [name]
     return ['    ./check', ...(all ? ['--all'] : []), ...versions, '--only', suite, ...which].join(' ')
   }

@@ -1,5 +1,5 @@
-// The reporter that ./check gives to node:test. It writes one line for each case as it ends, so ./check knows how far a file came
-// even if it has to kill it.
+// The reporter that ./check gives to node:test. It writes one line for each case as it ends, so ./check knows which cases have run even if it has to
+// kill the test file.
 import { relative } from 'node:path'
 import type { TestEvent } from 'node:test/reporters'
 
@@ -23,7 +23,7 @@ interface Place {
 }
 
 export default async function* report(source: AsyncIterable<TestEvent>): AsyncGenerator<string> {
-  // The tests may write to the same stream, and leave half a line.
+  // Each record begins with a newline, because a test may have written an unfinished line to the same stream.
   const line = (one: Case): string => `\n${MARK}${JSON.stringify(one)}\n`
   let said = ''
   for await (const { type, data } of source) {

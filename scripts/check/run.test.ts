@@ -9,7 +9,7 @@ import { runJob, type Setting } from './run.ts'
 const folder = mkdtempSync(join(tmpdir(), 'matriarch-run-'))
 after(() => rmSync(folder, { recursive: true, force: true }))
 
-/** The test files of these tiers are started in different ways. */
+/** `runJob` starts the test files of these two tiers in different ways, so some cases try both. */
 const TIERS = ['default', 'servers'] as const
 
 type Trial = Partial<Pick<Job, 'key' | 'tier'> & Pick<Setting, 'isStrict' | 'limitMs'>>
@@ -32,7 +32,7 @@ function file(source: string): Job['work'] {
   return { test: path }
 }
 
-test('cases are counted, and a failure is reported with its error', async () => {
+test('the passed and failed cases of a test file are counted, and a failure is reported with its error', async () => {
   const work = file(
     `describe('group', () => { test('good', () => {}); test('bad', () => { throw new Error('why') }) })`,
   )
@@ -51,14 +51,14 @@ test('in CI a skipped test or group fails, unless the list of permitted skips al
   assert.deepEqual((await tried(work, { isStrict: false })).counts, skipped)
 })
 
-test('a file that cannot be loaded or has no test fails', async () => {
+test('a test file that cannot be loaded, or that contains no test, is reported as failed', async () => {
   for (const tier of TIERS) {
     assert.match((await tried(file(`throw new Error('at load')`), { tier })).failures, /at load/)
     assert.match((await tried(file(''), { tier })).failures, /it has run no test/)
   }
 })
 
-test("a test file's own output hides no test case, and is shown only if the file has an error outside of its cases", async () => {
+test('what a test file prints does not disturb the counting of its cases, and is shown only if the file has an error outside of its cases', async () => {
   const prints = `test('prints', () => { process.stdout.write('half a line') })`
   const quiet = await tried(file(prints))
   assert.deepEqual([quiet.counts, quiet.lines], [{ passed: 1, failed: 0, skipped: 0 }, []])
@@ -68,12 +68,12 @@ test("a test file's own output hides no test case, and is shown only if the file
   assert.match(late.failures, /^exit code 1\nhalf a line\n.*Error: late/)
 })
 
-test('a command fails with its exit code and output', async () => {
+test('a command that exits with an error is reported as failed, with its exit code and output', async () => {
   const { counts, failures } = await tried({ command: ['sh', '-c', 'echo left out; exit 3'] })
   assert.deepEqual([counts.failed, failures], [1, 'exit code 3\nleft out'])
 })
 
-test("only jobs of the tiers that download get the machine's extra CAs", async (t) => {
+test('NODE_EXTRA_CA_CERTS is removed for a job of the default tier, and passed on to a job of the tier servers', async (t) => {
   const before = process.env
   process.env = { ...before, NODE_EXTRA_CA_CERTS: '/dev/null' }
   t.after(() => Object.assign(process, { env: before }))
@@ -82,7 +82,7 @@ test("only jobs of the tiers that download get the machine's extra CAs", async (
   assert.deepEqual((await tried(work, { tier: 'servers' })).lines, ['CAs: /dev/null'])
 })
 
-test('a file that hangs is ended and fails as unfinished', async () => {
+test('a test file that hangs is killed at its time limit, and is reported as failed and unfinished', async () => {
   const work = file(`test('hangs', () => new Promise(() => setInterval(() => {}, 1000)))`)
   const { isFinished, failures } = await tried(work, { limitMs: 300 })
   assert.equal(isFinished, false)

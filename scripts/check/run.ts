@@ -16,7 +16,7 @@ export interface Setting {
   readonly node: string
   readonly variables: Variables
   readonly limitMs: number
-  /** Whether a skip without a permit is a failure. */
+  /** Whether a skip that permitted-skips.ts does not list is a failure. */
   readonly isStrict: boolean
   /** Is called at once for each failure. */
   readonly onFailure: (text: string) => void
@@ -55,22 +55,22 @@ export async function runJob(job: Job, { node, variables, limitMs, isStrict, onF
     else if (!isTest || line !== '') output.push(line)
   }
 
-  // `--test` costs a second process for each file. Server tests need it: they may give up root before the reporter is loaded.
-  // Without it the reporter is imported first, because a test may replace functions of node:fs.
+  // `--test` costs a second process for each file, so the default tier does without it. Server tests need it, because they may give up root before
+  // the reporter is loaded. Without `--test` the reporter is imported before the test file, which may replace functions of node:fs.
   const runner = job.tier === 'default' ? [`--import=${REPORTER}`] : ['--test']
   const [program = '', ...args] =
     'test' in job.work
       ? ['node', '--enable-source-maps', ...runner, `--test-reporter=${REPORTER}`, job.work.test]
       : job.work.command
   const TMPDIR = temporaryFolder()
-  // With extra CAs, each start of Node.js parses all of its certificates, which takes longer than many test files do.
-  // The default tier connects only to its own servers.
+  // With NODE_EXTRA_CA_CERTS, each start of Node.js parses all CA certificates, which takes longer than many test files do. The default tier needs no
+  // extra CAs, because it connects only to its own servers.
   const authorities = job.tier === 'default' && { NODE_EXTRA_CA_CERTS: undefined }
   const env = { ...authorities, ...variables, TMPDIR, ...(!isTest && { NO_COLOR: '1' }) }
   const status = await run(program === 'node' ? node : program, args, env, limitMs, hear)
   const isFinished = status !== TOO_LONG && status !== INTERRUPTED
   const killed = await endWhatWorksIn(TMPDIR)
-  // A process that writes to a frozen disk cannot even be killed.
+  // A test that was cut short may have left a frozen file system, and a process that writes to one cannot even be killed.
   if (!isFinished && job.lane) await removeLeftOverDisks().catch((error: unknown) => lines.push(String(error)))
   if (isFinished) lines.push(...killed.map((title) => `left running, killed: ${title}`))
 
@@ -80,12 +80,12 @@ export async function runJob(job: Job, { node, variables, limitMs, isStrict, onF
   else if (status === 0 && !isTest) counts = { ...NONE, passed: 1 }
   else if (status === 0 && counts === NONE) fail('it has run no test')
 
-  // A command that fails, such as chaos, names the logs that it has kept there.
+  // The temporary folder of a failed command, such as chaos, is kept, because the command's output refers to the logs in it.
   if (isTest || counts.failed === 0 || readdirSync(TMPDIR).length === 0) await removeTree(TMPDIR)
   return { counts, isFinished, lines }
 }
 
-/** A process that is killed may leave half a line. */
+/** Returns `undefined` for a line that is no record of the reporter, or only half of one because its process was killed. */
 function parseCase(line: string): Case | undefined {
   try {
     return line.startsWith(MARK) ? (JSON.parse(line.slice(MARK.length)) as Case) : undefined

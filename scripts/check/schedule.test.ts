@@ -31,7 +31,7 @@ test('jobs start longest first, use no more CPUs than allowed, and run one after
   ])
 })
 
-test('after a stop the running jobs finish, and those that have not started are returned', async () => {
+test('once the scheduler is told to stop, it starts no further job and returns the jobs that have not started', async () => {
   let ended = 0
   const work = async () => {
     await nextTurn()

@@ -2,7 +2,7 @@
 // Invariant: the `cpus` of the running jobs add up to the budget at most, unless one job runs alone; a lane has one job at a time.
 import type { Cost } from './costs.ts'
 
-/** Jobs that run alone go first, while there are no others to wait for. The longest follow, so that none is left over at the end. */
+/** Jobs that need the whole machine go first, while there are no others to wait for. The rest go longest first, so that no long job starts last. */
 function ordered<Job extends Cost>(jobs: readonly Job[]): Job[] {
   const lanes = new Map<string | undefined, number>()
   for (const { lane, seconds } of jobs) if (lane) lanes.set(lane, (lanes.get(lane) ?? 0) + seconds)
@@ -15,7 +15,7 @@ function ordered<Job extends Cost>(jobs: readonly Job[]): Job[] {
 function next<Job extends Cost>(waiting: readonly Job[], running: readonly Job[], budget: number): Job | undefined {
   const job = waiting.find(({ lane }) => !lane || !running.some((other) => other.lane === lane))
   const used = running.reduce((sum, { cpus }) => sum + cpus, 0)
-  // Sums of tenths are inexact.
+  // The 1e-9 allows for rounding errors in the sum.
   return job && (running.length === 0 || used + job.cpus <= budget + 1e-9) ? job : undefined
 }
 

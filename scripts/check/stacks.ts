@@ -1,4 +1,4 @@
-// A stack is the set of versions that a suite runs on. Without one it runs on the machine's own programs.
+// A stack is a set of versions of PostgreSQL, etcd, Node.js and other programs. A suite without a stack runs on the machine's own programs.
 import { basename, dirname, join } from 'node:path'
 import { output } from '../provision/command.ts'
 import { companionsBin } from '../provision/companions.ts'
@@ -11,9 +11,9 @@ import { type Environment, say } from './processes.ts'
 interface Versions {
   /** A major version. */
   readonly postgres: string
-  /** The Debian release of etcd, pgBackRest and PgBouncer. */
+  /** The Debian release from which etcd, pgBackRest and PgBouncer are taken. */
   readonly companions: string
-  /** An etcd that Debian lacks, which replaces that of the companions. */
+  /** A version of etcd that Debian lacks. It is used instead of the etcd from the Debian release in `companions`. */
   readonly etcd?: string
   readonly node: () => string
 }
@@ -25,11 +25,11 @@ const STACKS = {
   oldest: { postgres: '12', companions: 'bookworm', node: () => otherNode('20.19.0') },
 } as const satisfies Record<string, Versions>
 
-/** Fetches the stack on first use, and prints its versions. `--pg` and `--node` replace their part of it. */
+/** Fetches the stack on first use, and prints its versions. `--pg` and `--node` override its versions of PostgreSQL and Node.js. */
 export function findStack(name: keyof typeof STACKS, options: Options): Required<Environment> {
   const versions: Versions = STACKS[name]
   const node = options.node ? process.execPath : versions.node()
-  // The short set on the oldest versions builds no extension.
+  // The few tests that run on the oldest versions build no extension, so they need no PostgreSQL headers.
   const postgres = (name === 'oldest' ? postgresBin : postgresBinWithHeaders)(options.pg ?? versions.postgres)
   const companions = companionsBin(versions.companions)
   const etcdFolder = versions.etcd ? etcdBin(versions.etcd) : companions

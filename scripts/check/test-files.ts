@@ -12,12 +12,12 @@ export function testFiles(): string[] {
 export const sourceOf = (file: string): string => `${file}${ENDING}`
 export const compiled = (file: string): string => `${BUILT}/${file}.test.js`
 
-/** `*` stays within a folder and `**` does not. */
+/** Whether the file matches one of the glob patterns. `*` stays within a folder and `**` does not. */
 export function matches(file: string, patterns: readonly string[] = []): boolean {
   return patterns.some((pattern) => expressionOf(pattern).test(file))
 }
 
-/** Each pattern of the tables is tried on every test file, so it is translated only once. */
+/** Caches the regular expression of each glob pattern, because every pattern is tried on every test file. */
 const expressions = new Map<string, RegExp>()
 
 function expressionOf(pattern: string): RegExp {

@@ -2,7 +2,7 @@
 import type { Need } from './needs.ts'
 import type { Dcs } from './options.ts'
 
-/** `./check`, `./check --servers`, and what only `./check --all` adds. */
+/** `./check` runs the tier `default`, `./check --servers` the tier `servers`, and `./check --all` both of them and `long`. */
 export type Tier = 'default' | 'servers' | 'long'
 
 export interface Row {
@@ -29,13 +29,13 @@ const UPGRADE: readonly Need[] = [...MACHINE, 'newer PostgreSQL']
 const HOSTS: readonly Need[] = [...MACHINE, 'root', 'Debian hosts', 'package contents']
 const NEWER_HOSTS: readonly Need[] = [...MACHINE, 'root', 'Debian 13 hosts', 'package contents']
 
-/** They start a program for most of their cases, so they run only with `--servers`, where none of those cases skips. */
+/** Most cases of these files need another program, so the files run only with `--servers`, where none of those cases skips. */
 const ONLY_WITH_TOOLS = ['src/agent/init/init', 'src/ctl/completion']
 
-/** They interrupt a change at each of its steps and judge every outcome, which is too slow for the default tier. */
+/** These tests interrupt a change at each of its steps and check every outcome, which is too slow for the default tier. */
 const INTERRUPTIONS = ['src/agent/interrupted-data-changes', 'src/ctl/hosts/certificates']
 
-/** Some of their cases need root or another program. They skip those in the default tier, and run again with `--servers`. */
+/** Some cases of these files need root or another program. Those cases skip in the default tier, and the files run again with `--servers`. */
 export const WITH_TOOLS = [
   'src/agent/generate',
   'src/agent/systemd',
@@ -122,7 +122,7 @@ export const TABLE: readonly Row[] = [
   { suite: 'pg', tier: 'servers', files: ['**.pg'], except: ['test/acceptance/**'], needs: STACK },
   { suite: 'catalogue', tier: 'long', files: ['test/catalogue/*'], needs: [...MACHINE, 'every PostgreSQL'] },
   {
-    // These are untried on other versions than the machine's.
+    // These tests run on the machine's own programs, because they have not been tried on other versions.
     suite: 'acceptance',
     tier: 'servers',
     files: ['sites', 'watchdog', 'watched-store', 'why'].map((name) => `test/acceptance/${name}`),
@@ -140,7 +140,7 @@ export const TABLE: readonly Row[] = [
   { suite: 'acceptance', tier: 'long', files: ['test/acceptance/long/backup-setup'], needs: [...STACK, 'SeaweedFS'] },
   { suite: 'acceptance', tier: 'long', files: ['test/acceptance/long/**'], needs: STACK, dcs: 'chosen' },
   {
-    // One file for each program whose version matters.
+    // This suite runs one test file for each external program, on the oldest supported version of that program.
     suite: 'oldest',
     tier: 'servers',
     files: [
@@ -166,7 +166,7 @@ export const TABLE: readonly Row[] = [
   },
   { suite: 'patroni', tier: 'servers', files: ['test/patroni/migration'], needs: [...STACK, 'Patroni'], dcs: 'chosen' },
   {
-    // The older Patronis predate PostgreSQL 18, so these stay on the machine's versions.
+    // The older Patroni releases predate PostgreSQL 18, so these tests run on the machine's own PostgreSQL.
     suite: 'patroni',
     tier: 'long',
     files: ['test/patroni/**'],

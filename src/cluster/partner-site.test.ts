@@ -27,38 +27,38 @@ function site(on: number | null, local: Switches, recorded: Switches | null = lo
 const leftAt = (own: OwnHistory, partner: Switches, systemIdentifier = '7'): number | null =>
   takeoverBy({ systemIdentifier, history: switchesOf(partner) }, own)?.timeline ?? null
 
-test('a partner whose timeline forked from the present timeline of this site has taken over, also after failovers of its own', () => {
+test('a partner whose timeline forked from the present timeline of this site is recognized as having taken over, even after further failovers in the partner', () => {
   assert.equal(leftAt(site(1, {}, null), { 1: 100 }), 1)
   assert.equal(leftAt(site(2, { 1: 100 }), { 1: 100, 2: 200, 3: 300 }), 2)
 })
 
-test('a member with old data or none judges by the history in the DCS', () => {
+test('a member with outdated data or none detects a takeover by the partner from the timeline history in its DCS', () => {
   assert.equal(leftAt(site(1, {}, { 1: 100 }), { 1: 100, 2: 200 }), 2)
   assert.equal(leftAt(site(null, {}, { 1: 100 }), { 1: 100, 2: 200 }), 2)
   assert.equal(leftAt(site(1, {}, { 1: 100 }), { 1: 150, 2: 200 }), null)
   assert.equal(leftAt(site(null, {}, null), { 1: 100 }), null)
 })
 
-test('a skipped timeline number neither hides nor proves a takeover', () => {
+test('a timeline number that a promotion skipped neither hides a takeover by the partner nor is mistaken for one', () => {
   assert.equal(leftAt(site(3, { 1: 100 }, { 1: 100, 2: 100 }), { 1: 100, 3: 200 }), 3)
   assert.equal(leftAt(site(2, { 1: 100 }), { 1: 100, 3: 200 }), null)
 })
 
-test('a PITR of the partner to before an earlier failover hides no takeover', () => {
+test('a takeover is recognized even if a PITR has made a later timeline fork at a lower LSN than an earlier one', () => {
   assert.equal(leftAt(site(2, { 1: 100 }), { 1: 100, 2: 200, 3: 50 }), 2)
   assert.equal(leftAt(site(3, { 1: 100, 2: 50 }), { 1: 100, 2: 50, 3: 70 }), 3)
 })
 
-test('a partner with another system identifier proves no takeover', () => {
+test('a partner with another system identifier is never recognized as having taken over', () => {
   assert.equal(leftAt(site(1, {}), { 1: 100 }, '8'), null)
 })
 
-test('the promoted site is not closed by the lost site, even if the lost site has opened again', () => {
+test('the promoted site does not mistake the lost site for a partner that has taken over, even if the lost site has a primary again', () => {
   const promoted = site(2, { 1: 100 })
   for (const lost of [{}, { 1: 100 }, { 1: 150 }, { 1: 150, 2: 200 }]) assert.equal(leftAt(promoted, lost), null)
 })
 
-test('partner_site needs a host, and one port counts for all hosts', () => {
+test('partner_site is ignored without a host, its port defaults to 5432, and a single port applies to all hosts', () => {
   for (const value of [undefined, 'west', {}, { port: 5432 }]) assert.equal(parsePartnerSite(value), null)
   assert.deepEqual(parsePartnerSite({ host: 'a' }), { host: 'a', port: '5432', primarySlotName: null })
   const addresses = (host: string, port: string) => serversOf({ host, port }).map((one) => `${one.host}:${one.port}`)

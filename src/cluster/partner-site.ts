@@ -40,14 +40,14 @@ export function serversOf({ host, port }: ServerAddress): readonly ServerAddress
     .filter((server) => server.host !== '')
 }
 
-/** What a returning member knows of its site. Its own data may be older than the site's, or missing. */
+/** What a member of a returning site knows of that site's timeline history. Its own data may be older than the site's, or missing. */
 export interface OwnHistory {
   readonly systemIdentifier: string | null
   readonly recorded: History | null
   readonly local: { readonly timeline: Timeline; readonly switches: readonly TimelineSwitch[] } | null
 }
 
-/** What a writable server of the partner says. */
+/** The system identifier and timeline history that the partner's primary reports. */
 export interface PartnerPrimary {
   readonly systemIdentifier?: string
   readonly history: readonly TimelineSwitch[]
@@ -69,10 +69,11 @@ export function takeoverBy(partner: PartnerPrimary, own: OwnHistory): TimelineSw
 
 /**
  * Whether the partner's timeline history forks from the common history at a lower LSN than a failover of this site does. That happens if the partner
- * was a standby site, and was promoted before it had replayed that failover. It does not prove a takeover, so this site is only held and not closed.
+ * was a standby site, and was promoted before it had replayed that failover. Such a fork does not prove a takeover, so this site is only held and not
+ * closed.
  *
- * The histories look the same if this site is the promoted one, and the partner is a lost site that has opened again from a replica with less WAL.
- * This site has then followed the timeline at which the histories fork, so its own fork was no failover, and the answer is no.
+ * The histories look the same if this site is the promoted one, and the partner is a lost site that has opened again from a replica with less WAL. In
+ * that case this site has streamed the forked timeline from the partner, so its own fork was its promotion and no failover, and the result is false.
  * @param followed the last timeline that this site has streamed from the partner, or `null` if none is known
  */
 export function hasLeftFirst(partner: PartnerPrimary, own: OwnHistory, followed: Timeline | null): boolean {

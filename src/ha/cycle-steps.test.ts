@@ -21,7 +21,7 @@ test('a replica that has given failsafe consent to a primary follows it for one 
   assert.equal((await s.cycle()).rule, 'promote-by-acquiring')
 })
 
-test('a failsafe consent ends early only when the primary that received it publishes that the same DCS outage is over', async () => {
+test('a failsafe consent ends before ttl only when the primary that asked for it publishes that the same DCS outage is over', async () => {
   const ruleAfter = async (outages: readonly (number | undefined)[], member: string, ended: number) => {
     const s = new Scene().config({ failsafe_mode: true }).leader('b')
     await s.cycle()
@@ -59,7 +59,7 @@ test('a primary publishes that a DCS outage is over once it has renewed its lock
   assert.notEqual(asked[2], first)
 })
 
-test('a failsafe request is refused by a primary, without failsafe mode, and if it lacks the addresses of its sender', async () => {
+test('a member refuses a failsafe request if it is a primary itself, if failsafe mode is off, or if the request lacks the addresses of its sender', async () => {
   const off = new Scene().leader('b')
   await off.cycle()
   assert.deepEqual(receiveFailsafe(off.ha, PRIMARY), { status: 502, body: 'Failsafe mode is disabled', lsn: null })
@@ -71,7 +71,7 @@ test('a failsafe request is refused by a primary, without failsafe mode, and if 
   assert.equal(receiveFailsafe(replica.ha, { name: 'b' }).status, 400)
 })
 
-test('a lease ends when the DCS shows another member as the owner of the lock', async () => {
+test("a primary's lease ends at once when the DCS shows another member as the owner of the lock", async () => {
   const s = new Scene().primary()
   await s.cycle()
   s.leader('b')
@@ -79,7 +79,7 @@ test('a lease ends when the DCS shows another member as the owner of the lock', 
   assert.ok(s.ha.memory.lease.until <= s.nowMs)
 })
 
-test('a member without a key writes one, and the lock holder restores the cluster keys that were lost', async () => {
+test('a leader writes its member key, the initialize key and the config key again if they are missing', async () => {
   const s = new Scene().primary()
   for (const key of ['members/a', 'initialize', 'config']) s.keys.delete(key)
   await s.cycle()
@@ -88,14 +88,14 @@ test('a member without a key writes one, and the lock holder restores the cluste
   assert.ok(s.did('config'))
 })
 
-test('the member that takes the first lock for an adopted server writes the configuration in the same cycle', async () => {
+test('a member that adopts a running primary writes the config key in the same cycle in which it first takes the lock', async () => {
   const s = new Scene().primary().leader(null)
   for (const key of ['initialize', 'config']) s.keys.delete(key)
   assert.equal((await s.cycle()).rule, 'acquired-lock')
   assert.ok(s.did('config'))
 })
 
-test('a pause disables the fence, and the first cycle after the pause leaves no check for divergence pending', async () => {
+test('a pause disables the fence of a primary, and the flag that the pause has just ended is cleared in the first cycle after it', async () => {
   const s = new Scene().primary()
   await s.cycle()
   s.config({ pause: true })
@@ -123,7 +123,7 @@ async function during(
   return { s, text }
 }
 
-test('a primary that is started in place is guarded as soon as there is a process, not in the next cycle', async () => {
+test('when a crashed primary is started again, its fence is armed as soon as the postmaster exists, and not only in the next cycle', async () => {
   const s = new Scene().primary().stopped('in production')
   // Before the process exists, the fence has nothing to guard.
   Object.assign(s.ha.fence, { activate: async () => s.calls.push(s.server.alive ? 'guarded' : 'nothing to guard') > 0 })
@@ -146,7 +146,7 @@ test('a primary that loses the lock during a long action is stopped, and the act
   assert.ok(s.did('cancel start') && s.did('stop immediate'))
 })
 
-test('a replica goes on with its long action', async () => {
+test('a replica that is being reinitialized is not stopped for lacking the lock', async () => {
   const { s, text } = await during('reinitialize', (scene) => {
     scene.leader('b')
     Object.assign(scene.server, { role: 'replica', inRecovery: true })
@@ -155,7 +155,7 @@ test('a replica goes on with its long action', async () => {
   assert.ok(!s.did('stop'))
 })
 
-test('a promotion whose lock is lost before its script ended does not happen', async () => {
+test('a member that loses the lock while its pre_promote script runs is not promoted', async () => {
   const s = new Scene().leader(null)
   s.server.prePromoteScript = 'passes'
   let release = (): void => {}
@@ -178,7 +178,7 @@ test('in a pause the agent accepts the state of a server that was started or sto
   assert.equal(s.server.state, 'stopped')
 })
 
-test('a crash recovery that did not help is not made a second time before the server runs again', async () => {
+test('a single-user crash recovery is run only once, even if the starts of the server that follow it keep failing', async () => {
   const s = new Scene().leader('b').stopped('in production')
   Object.assign(s.server, { inRecovery: false, recoverySignal: false })
   Object.assign(s.ha.lifecycle, { follow: async () => 'failed' })
@@ -188,20 +188,20 @@ test('a crash recovery that did not help is not made a second time before the se
   assert.ok(rules.includes('start-secondary'))
 })
 
-test('the first good cycle fires on_start for a server that was found running', async () => {
+test('the first successful cycle runs the on_start callback for a server that was already running', async () => {
   const s = new Scene().leader('b')
   s.server.callbackAttempted = false
   await s.cycle()
   assert.ok(s.did('on_start replica'))
 })
 
-test('missing slots are copied from the leader, unless the DCS is unreachable', async () => {
+test('a replica copies the logical slots that it lacks from the primary', async () => {
   const s = new Scene().leader('b')
   Object.assign(s.ha.slots, { sync: async () => ['x', 'y'] })
   assert.equal((await s.cycle()).text, "Copying logical slots ['x', 'y'] from the primary")
 })
 
-test('a restart that is due waits during a DCS outage', async () => {
+test('a scheduled restart that is due waits until a DCS outage is over', async () => {
   const s = new Scene().config({ failsafe_mode: true }).primary().peer('b').peer('c')
   s.keys.set('failsafe', printJson({ a: 'http://a:8008/patroni', b: 'http://b:8008/patroni' }))
   s.ha.memory.scheduledRestart = {
@@ -220,7 +220,7 @@ test('a restart that is due waits during a DCS outage', async () => {
   assert.equal((await s.cycle()).text, 'restart initiated')
 })
 
-test('an unexpected exception ends the cycle and is reported once as a bug, and the next cycle goes on', async () => {
+test('an unexpected exception ends the cycle and is reported as a bug, and the next cycle runs normally', async () => {
   const s = new Scene().leader('b')
   const { slots } = s.ha
   const sync = slots.sync.bind(slots)
@@ -236,7 +236,7 @@ test('an unexpected exception ends the cycle and is reported once as a bug, and 
   assert.equal((await s.cycle()).rule, 'following-leader')
 })
 
-test('after a good cycle the member key shows the current state', async () => {
+test('after a successful cycle the member key shows the current WAL position', async () => {
   const s = new Scene().leader('b')
   s.server.lsn = 4711
   await s.cycle()
@@ -252,7 +252,7 @@ test('a primary forgets the timeline that it had as a replica, even during a DCS
   assert.notEqual(s.ha.memory.position.timeline, 2)
 })
 
-test('after a promotion one checkpoint is made, and the member key tells others to wait for it', async () => {
+test('after a promotion the primary runs a checkpoint, and its member key shows checkpoint_after_promote: false until that has ended', async () => {
   const s = new Scene().primary()
   endCheckpoint(s.ha)
   s.server.timeline = 2
@@ -266,7 +266,7 @@ test('after a promotion one checkpoint is made, and the member key tells others 
   assert.doesNotMatch(s.keys.get('members/a') ?? '', /checkpoint_after_promote/)
 })
 
-test('a slow promotion does not hold up its cycle', async () => {
+test('the cycle that begins a promotion does not wait for the promotion to end', async () => {
   const s = new Scene().leader(null)
   Object.assign(s.ha.lifecycle, { promote: () => new Promise(() => {}) })
   const before = s.nowMs
@@ -274,7 +274,7 @@ test('a slow promotion does not hold up its cycle', async () => {
   assert.equal(s.nowMs, before)
 })
 
-test('the waits of a race begin again when the DCS was not read for ttl', async () => {
+test('the timers of an election start again if the DCS has not been read for ttl', async () => {
   const s = new Scene().leader(null)
   s.tags = { nofailover: true }
   await s.cycle()
@@ -322,7 +322,7 @@ test("the history key gets the time of the timeline switch and this primary's na
   ])
 })
 
-test('a history with a skipped timeline ID is written once, and has a record for that ID (seed 32050548)', async () => {
+test('if a promotion skipped a timeline ID, the history key gets a record for that ID and is written only once (seed 32050548)', async () => {
   const s = new Scene().primary()
   s.server.timeline = 3
   const switches = [{ timeline: timeline(1), switchpoint: lsn(100), reason: 'no recovery target' }]
@@ -350,7 +350,7 @@ test('a primary on the first timeline clears a history key that is left over fro
   const s = new Scene().primary()
   s.keys.set('history', printJson([[1, 100, 'first', '2026-01-01T00:00:00+00:00', 'c']]))
   await s.cycle()
-  // The stored history says that the cluster is on timeline 2 already, but the lock is ours.
+  // The `history` key says that the cluster is on timeline 2, but this primary on timeline 1 has the lock.
   assert.ok(s.did('history 0'))
 })
 
@@ -384,7 +384,7 @@ test('a crashed primary fails over only to a member that answers, may be promote
   assert.ok(alone.said('WARNING failover: candidates list is empty'))
 })
 
-test('a replica without the DCS still learns its timeline, because members that reach the DCS ask for it', async () => {
+test('a replica that cannot reach the DCS still reads its timeline from its server, because other members ask for it in an election', async () => {
   const s = new Scene().leader('b')
   s.answers.load = 'unknown'
   s.server.timeline = 6
@@ -392,7 +392,7 @@ test('a replica without the DCS still learns its timeline, because members that 
   assert.equal(s.ha.memory.position.timeline, timeline(6))
 })
 
-test('a primary without the DCS also asks the members that are named only in the failsafe record that it wrote itself', async () => {
+test('in a DCS outage a primary also needs the consent of a member that it added to the failsafe record after its last read of that record', async () => {
   const s = new Scene().config({ failsafe_mode: true }).primary()
   s.keys.set('failsafe', printJson({ a: 'http://a:8008/patroni' }))
   s.keys.delete('members/c')

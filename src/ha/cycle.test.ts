@@ -44,7 +44,7 @@ const CASES: readonly Case[] = [
     didNot: ['release'],
   },
   {
-    title: 'in pause a primary goes on without the store',
+    title: 'in a pause a primary keeps running when the store does not answer',
     scene: (s) => {
       s.primary().config({ pause: true })
       s.remembers('settings', { paused: true })
@@ -54,7 +54,8 @@ const CASES: readonly Case[] = [
     didNot: ['stop'],
   },
   {
-    title: 'an unknown answer to the renewal is not a lost lock',
+    title:
+      'a primary whose lock renewal gets no answer is stopped in fast mode, as in a DCS outage, and not in immediate mode, as for a lost lock',
     scene: (s) => {
       s.primary().answers.renew = 'unknown'
     },
@@ -98,7 +99,7 @@ const CASES: readonly Case[] = [
     didNot: ['bootstrap'],
   },
   {
-    title: 'a member that must not be promoted never initializes',
+    title: 'a member with the tag nofailover does not bootstrap a new cluster',
     scene: (s) => {
       s.newCluster().tags = { nofailover: true }
     },
@@ -159,7 +160,7 @@ const CASES: readonly Case[] = [
     didNot: ['take', 'initialize', 'delete initialize'],
   },
   {
-    title: 'a failed initialization leaves no key behind',
+    title: 'a failed bootstrap deletes the initialize key and moves its data aside',
     scene: (s) => {
       s.leader(null).stopped('shut down').keys.set('initialize', '')
       s.remembers('bootstrap', { active: true, result: false })
@@ -197,7 +198,7 @@ const CASES: readonly Case[] = [
   },
   // -- not running
   {
-    title: 'a crashed primary with the lock is started in place',
+    title: 'a crashed primary that still has the lock is started again as a primary',
     scene: (s) => {
       s.primary().stopped('in production')
     },
@@ -215,7 +216,7 @@ const CASES: readonly Case[] = [
     didNot: ['follow'],
   },
   {
-    title: 'a server that exited during its promotion is tried again if no other member can take over',
+    title: 'a server that exited during its promotion is started again with the lock if no other member can take over',
     scene: (s) => {
       s.leader('a').stopped('in archive recovery')
       s.remembers('promotion', { failed: true })
@@ -251,7 +252,7 @@ const CASES: readonly Case[] = [
     rule: 'start-readonly-with-lock',
   },
   {
-    title: 'a primary found stopped when the agent starts comes up in recovery first',
+    title: 'a lock holder whose primary is stopped when the agent starts first starts it as a standby',
     scene: (s) => {
       s.primary().stopped('shut down')
       s.server.role = 'demoted'
@@ -260,7 +261,8 @@ const CASES: readonly Case[] = [
     did: ['start following nobody as replica'],
   },
   {
-    title: 'a crashed server without the lock gets a clean shutdown first, for the rewind',
+    title:
+      'a crashed server without the lock runs crash recovery in single-user mode, because pg_rewind needs a clean shutdown',
     scene: (s) => {
       s.leader('b').stopped('in production')
     },
@@ -268,7 +270,7 @@ const CASES: readonly Case[] = [
     did: ['single user recovery'],
   },
   {
-    title: 'a stopped replica follows the leader',
+    title: 'a stopped replica is started, and follows the leader',
     scene: (s) => {
       s.leader('b').stopped('shut down in recovery')
     },
@@ -296,7 +298,7 @@ const CASES: readonly Case[] = [
     didNot: ['start'],
   },
   {
-    title: 'a start that failed gives the lock back',
+    title: 'a primary whose start has failed releases the lock',
     scene: (s) => {
       s.primary().stopped('in production')
       noteStartOrdered(s.ha.memory)
@@ -316,7 +318,7 @@ const CASES: readonly Case[] = [
     did: ['acquire', 'promote'],
   },
   {
-    title: 'another member is ahead',
+    title: 'a replica does not take the free lock if another member is ahead',
     scene: (s) => {
       s.leader(null).peer('b', { lsn: lsn(1001) })
     },
@@ -342,7 +344,7 @@ const CASES: readonly Case[] = [
     said: 'My wal position exceeds maximum replication lag',
   },
   {
-    title: 'another member was faster',
+    title: 'a replica is not promoted if another member takes the free lock first',
     scene: (s) => {
       s.leader(null).answers.acquire = 'refused'
     },
@@ -369,7 +371,7 @@ const CASES: readonly Case[] = [
     said: 'My timeline 1 is behind last known cluster timeline 2',
   },
   {
-    title: 'a primary whose key was lost takes the lock back',
+    title: 'a running primary whose leader key has vanished takes the lock back',
     scene: (s) => {
       s.primary().leader(null)
     },
@@ -386,7 +388,7 @@ const CASES: readonly Case[] = [
     said: 'This member cannot take over while its watchdog does not work',
   },
   {
-    title: 'with synchronous replication only the members in the sync key race',
+    title: 'with synchronous replication a member that the sync key does not name does not take the free lock',
     scene: (s) => {
       s.config({ synchronous_mode: true })
         .leader(null)
@@ -415,7 +417,7 @@ const CASES: readonly Case[] = [
     said: 'switchover: a leaves the lock to the candidate c',
   },
   {
-    title: 'if the candidate of a switchover must not be promoted, the other members log that and race',
+    title: 'if the candidate of a switchover has the tag nofailover, another member logs that and takes the lock',
     scene: (s) => {
       s.leader(null)
         .request({ leader: 'b', member: 'c' })
@@ -426,14 +428,14 @@ const CASES: readonly Case[] = [
     said: 'WARNING switchover: member c is not allowed to promote',
   },
   {
-    title: 'a switchover that is scheduled for later does not affect an earlier race',
+    title: 'a switchover that is scheduled for later does not reserve a free lock for its candidate',
     scene: (s) => {
       s.leader(null).request({ leader: 'b', member: 'c', scheduled_at: '2030-01-01T00:00:00+00:00' }).peer('c')
     },
     rule: 'promote-by-acquiring',
   },
   {
-    title: 'in pause a replica never races',
+    title: 'in a pause a replica does not take the free lock',
     scene: (s) => {
       s.leader(null).config({ pause: true })
     },
@@ -442,7 +444,7 @@ const CASES: readonly Case[] = [
   },
   // -- locked
   {
-    title: 'a healthy primary renews and goes on',
+    title: 'a healthy primary renews its lock and publishes its WAL position',
     scene: (s) => {
       s.primary()
     },
@@ -450,7 +452,7 @@ const CASES: readonly Case[] = [
     did: ['renew', 'status 1000'],
   },
   {
-    title: 'a refused renewal demotes a primary at once',
+    title: 'a primary is demoted at once if the DCS refuses the renewal of its lock',
     scene: (s) => {
       s.primary().answers.renew = 'refused'
     },
@@ -459,7 +461,7 @@ const CASES: readonly Case[] = [
     said: 'ERROR failed to update leader lock',
   },
   {
-    title: 'in pause a primary goes on after a refused renewal',
+    title: 'in a pause a primary keeps running if the DCS refuses the renewal of its lock',
     scene: (s) => {
       s.primary().config({ pause: true }).answers.renew = 'refused'
     },
@@ -475,7 +477,7 @@ const CASES: readonly Case[] = [
     did: ['stop immediate'],
   },
   {
-    title: 'a replica follows',
+    title: 'a replica that already follows the leader is neither reloaded nor restarted',
     scene: (s) => {
       s.leader('b')
     },
@@ -523,7 +525,7 @@ const CASES: readonly Case[] = [
     did: ['stop immediate', 'start following b as replica'],
   },
   {
-    title: 'a server that is being promoted is stopped when the renewal is refused',
+    title: 'a server that is being promoted is stopped when the DCS refuses the renewal of its lock',
     scene: (s) => {
       promoting(s.primary()).answers.renew = 'refused'
     },
@@ -586,7 +588,7 @@ const CASES: readonly Case[] = [
     said: 'switchover: leader name does not match: c != a',
   },
   {
-    title: 'a switchover planned for later waits',
+    title: 'a switchover that is scheduled for later stays pending, and the primary keeps running',
     scene: (s) => {
       s.primary().request({ leader: 'a', member: 'b', scheduled_at: '2026-01-02T13:00:00+00:00' }).peer('b')
     },

@@ -101,14 +101,14 @@ async function after(scene: Case['scene'], fails: Failing): Promise<{ begun: str
 }
 
 for (const { action, scene, fails } of REPEATED) {
-  test(`"${action}" that fails at once is not begun again at once`, async () => {
+  test(`the long action "${action}" is followed by a backoff of one second if it fails at once`, async () => {
     const { begun, pauses } = await after(scene, fails)
     assert.deepEqual(begun, [action])
     assert.ok(pauses.includes(1000), `pauses: ${pauses.join(', ')}`)
   })
 }
 
-test('a failure gets no backoff if that would delay a failover: a primary that does not start, or a script that forbids a promotion', async () => {
+test('no backoff follows a failed start of the primary or a refusal by the pre_promote script, because it would delay a failover', async () => {
   const start = await after((s) => Object.assign(s.primary().stopped('in production').server, { state: 'crashed' }), {
     lifecycle: { startAsPrimary: async () => 'failed' },
   })

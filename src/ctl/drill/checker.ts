@@ -2,11 +2,11 @@
 // it lacks the facts.
 import type { Attempt, Commit, Recording } from './record.ts'
 
-/** A standby whose newest row is older than this does not count as a copy. */
+/** A standby whose newest row is older than this does not count as following the primary. */
 const FRESH_MS = 3000
 /** A shorter pause between two commits is not a sign of a fault. */
 const STALL_MS = 1000
-/** Working members answer many times a second, so a silence of all of them for this long points to the drill's own host. */
+/** Working members answer many times a second. If all other hosts are silent for this long, the drill's own host is probably cut off. */
 const BLIND_MS = 2000
 
 export interface Span {
@@ -31,7 +31,7 @@ export interface Findings {
   /** Every period of a second or more in which no commit succeeded anywhere. */
   readonly outages: readonly Outage[]
   readonly applicationOutage: Outage | null
-  /** The parts of outages in which the drill heard no other host. Other clients may have been able to commit then. */
+  /** The parts of outages in which no other host answered the drill. Other clients may have been able to commit then. */
   readonly cutOff: readonly Span[]
   readonly acknowledged: number
   /** `null` if the final rows could not be read. */
@@ -43,7 +43,7 @@ export interface Findings {
   readonly twoWriters: readonly (Span & { readonly members: readonly (string | null)[] })[]
   /** The servers that acknowledged commits, in the order of their first one. */
   readonly primaries: readonly (string | null)[]
-  /** The time from the fault until one standby, and until every member, had the commits of the final primary for good. */
+  /** The time from the fault until one standby, and until every member, followed the final primary without a further interruption. */
   readonly redundancy: { readonly oneStandbyMs: number | null; readonly allMembersMs: number | null }
   readonly errors: readonly (Span & { readonly member: string | null; readonly text: string; readonly count: number })[]
   readonly lanes: readonly Lane[]

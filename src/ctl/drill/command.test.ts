@@ -54,7 +54,7 @@ test('drill asks for confirmation, keeps standard output for the report, and cha
   assert.ok(world.sent.every(({ method }) => method === 'GET'))
 })
 
-test('drill refuses an unhealthy cluster unless the user insists', async () => {
+test('drill refuses an unhealthy cluster unless --allow-unhealthy is given', async () => {
   const world = worldWith([])
   world.clusters.set('orders', { ...ORDERS, config: { pause: true } })
   const refused = await world.run('drill', '--force')
@@ -64,7 +64,7 @@ test('drill refuses an unhealthy cluster unless the user insists', async () => {
   assert.match((await world.run('drill', '--allow-unhealthy')).err, /Begin the drill/)
 })
 
-test('the final rows count only from a member that holds the lock before and after the read', async () => {
+test('the rows that are read at the end of a drill are used only if their member held the leader lock before and after the read', async () => {
   let ms = 0
   const clock = { now: () => ms as Instant, sleep: async (by: number) => void (ms += by) }
   const viewOf = (leader: string) => {

@@ -234,7 +234,7 @@ export class Drill {
     }
     try {
       await this.#until('The fault lasts', signal, () => isDue() || hasFailedOver())
-      // Without a repair command, the fault command is awaited without a limit of its own, because it may be about to undo the fault itself.
+      // Without a repair command, `GRACE_MS` does not apply, because the fault command may still be running in order to undo the fault itself.
       await withBudget(clock, options.repair === null ? null : GRACE_MS, signal, (budget) =>
         this.#until('Waiting for the fault command', budget.signal, () => succeeded !== null),
       )

@@ -33,7 +33,7 @@ test('the page needs no script and no other file, and draws the outage to scale'
   assert.match(page, /<i class="outage" style="left:16.00%;width:32.00%"/)
 })
 
-test('the text report names lost commits in its first line, although no limit was given', () => {
+test('the first line of the text report says that commits were lost, even if no limit on lost commits was given', () => {
   const text = reportText(reported(recorded(FAILOVER, {}, [1900, 2000])), 200)
   assert.match(text, /^Drill of orders: COMPLETED, with lost commits\n/)
   assert.match(text, /^Outage +4.00 s without a commit, from 2.00 s to 6.00 s$/m)

@@ -11,7 +11,7 @@ export type Outcome =
   | { readonly kind: 'failed'; readonly error: string; readonly isAnswer: boolean }
   /** A standby answered with the newest row that it has replayed. */
   | { readonly kind: 'standby'; readonly newest: { readonly server: string; readonly sentAt: number } | null }
-  /** A primary answered, but it is read-only, or too many earlier commits of the drill still wait on it. */
+  /** A primary answered, but no commit was sent, because it is read-only or too many earlier commits of the drill are still unanswered. */
   | { readonly kind: 'waiting' }
 
 export type Attempt = Outcome & {
@@ -38,7 +38,7 @@ export type FinalRows =
 export interface Recording {
   /** In the order in which the attempts ended. */
   readonly attempts: readonly Attempt[]
-  /** The cluster worked at this time, and the measurement begins. */
+  /** When the cluster was found to work, which is the start of the measurement. */
   readonly readyAt: number
   /** When the drill began its own fault, or `null` if it caused none. */
   readonly causedAt: number | null

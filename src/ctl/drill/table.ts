@@ -22,7 +22,7 @@ export class DrillTable {
    */
   readonly #commits: string
 
-  /** @param id letters and digits that no other drill uses */
+  /** @param id the unique part of the table's name: letters and digits that no other drill uses */
   constructor(link: Link, id: string) {
     this.#link = link
     this.name = `public.${TABLE_PREFIX}${id}`

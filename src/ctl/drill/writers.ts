@@ -4,11 +4,11 @@ import type { Keywords, SqlAnswer, SqlFailure, SqlSession } from '../sql/client.
 import type { Attempt, Outcome } from './record.ts'
 import type { DrillTable } from './table.ts'
 
-/** After this time a client tries another session. A commit on the old one is still awaited, and never cancelled. */
+/** If a commit has no answer after this time, its client opens a new session. The old commit is still awaited, and never cancelled. */
 const PATIENCE_MS = 2000
-/** No client sends a commit to a server on which this many already wait, because a commit that waits for a standby keeps its connection slot. */
+/** No commit is sent to a server on which this many commits already wait, because each commit that waits for a standby uses up a connection. */
 const MOST_WAITING = 4
-/** The pause after a server lacked the drill's table. A delayed standby lacks it for a long time, and logs an error for each query. */
+/** The pause after a server has answered that the drill's table does not exist. A delayed standby lacks it for long, and logs each such error. */
 const NO_TABLE_MS = 1000
 
 const NO_ANSWER: Outcome = { kind: 'failed', error: `no answer within ${PATIENCE_MS / 1000} s`, isAnswer: false }
@@ -40,7 +40,10 @@ export class Writers {
     this.#plan = plan
   }
 
-  /** Starts the client of a target, or gives it new addresses, as a pod has after a restart. It tries several addresses in turn. */
+  /**
+   * Starts the client for a member, or for the application's address if `target` is `null`. If that client runs already, it gets the new addresses,
+   * as is needed after the restart of a pod. The client tries its addresses in turn.
+   */
   writeTo(target: string | null, addresses: readonly Keywords[]): void {
     const isNew = !this.#addresses.has(target)
     this.#addresses.set(target, addresses)

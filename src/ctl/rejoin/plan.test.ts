@@ -12,7 +12,7 @@ function primary(systemIdentifier: string, slots: readonly string[]): PartnerAns
   return { host: 'w2', port: '5432', kind: 'primary', systemIdentifier, slots, startedAt: '1' }
 }
 
-test('the partner site needs a primary with the same system identifier and with the slot primary_slot_name', () => {
+test('a rejoin is refused unless the partner site has a primary with the same system identifier and with the slot that primary_slot_name names', () => {
   const blockers = (...answers: PartnerAnswer[]): string => partnerBlockers(VIEW, WEST, answers, null).join()
   assert.equal(blockers(STANDBY, primary('7', ['other_site'])), '')
   assert.equal(blockers(STANDBY), 'w1:5432 is no usable primary: it is a standby')
@@ -20,7 +20,7 @@ test('the partner site needs a primary with the same system identifier and with 
   assert.match(blockers(primary('7', [])), /no replication slot other_site/)
 })
 
-test('a rejoining site loses all settings for its old archive, and keeps its slot for the partner only with cluster_type: primary', () => {
+test("a rejoin removes the settings for the site's old WAL archive, and adds cluster_type: primary to the slot that the site keeps for its partner", () => {
   const document = rejoiningDocument(
     {
       ttl: 30,

@@ -92,7 +92,7 @@ export function unnamedSiteBlockers({ members }: ClusterView, { host }: PartnerS
   ]
 }
 
-/** Refuses a repeated command with another source, because the agents already follow the section `standby_cluster`. */
+/** Refuses a repeated `--rejoin` that names another host, port or slot, because the agents already follow the source in `standby_cluster`. */
 export function changedSourceBlockers(document: JsonObject, given: JsonObject): readonly string[] {
   return Object.entries(given).flatMap(([key, value]) => {
     const [stored, wanted] = [textForm(at(document, ['standby_cluster', key]) ?? ''), textForm(value)]

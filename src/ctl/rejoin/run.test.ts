@@ -25,7 +25,7 @@ function east(member: JsonObject, config: JsonObject = PARTNER) {
   return world
 }
 
-test('--force without --host demotes a closed site, but not a site that has a primary or may elect one', async () => {
+test('--rejoin --force without --host demotes a closed site, but refuses a site that has a primary or could elect one', async () => {
   for (const member of [{ role: 'primary' }, { role: 'replica' }]) {
     const world = east(member)
     const { code, err } = await world.run(...REJOIN, '--force')
@@ -43,7 +43,7 @@ test('a site that is not closed is demoted after a confirmation, or with --force
   assert.deepEqual([(await named.run(...REJOIN, '--force', '--host', 'west1')).code, named.written.length], [0, 1])
 })
 
-test('the command is refused if --host names a server of this site, by any of its addresses', async () => {
+test('--rejoin is refused if --host names a server of this site, by any of its addresses', async () => {
   for (const host of ['east1', 'east-vip']) {
     const world = east({ role: 'primary' })
     const { code, err } = await world.run(...REJOIN, '--force', '--host', host)
@@ -52,7 +52,7 @@ test('the command is refused if --host names a server of this site, by any of it
   }
 })
 
-test('a repeated command refuses another source, and says how to change it', async () => {
+test('a repeated --rejoin refuses another host, port or slot than the first one stored, and points to edit-config', async () => {
   const world = east({ role: 'standby_leader' }, REJOINED)
   for (const other of ['--host=west2', '--port=5433', '--primary-slot-name=east']) {
     const { code, err } = await world.run(...REJOIN, other)
@@ -96,7 +96,7 @@ function besideUpgraded(
   return world
 }
 
-test('a standby cluster follows an upgraded partner, and keeps its settings', async () => {
+test("--rejoin makes a standby cluster copy its partner again after a major upgrade of that partner, and keeps the cluster's other settings", async () => {
   const world = besideUpgraded(FOLLOWS, UPGRADE)
   const { code, out } = await world.run(...REJOIN, '--force')
   assert.equal(code, 0)
@@ -110,7 +110,7 @@ test('a standby cluster follows an upgraded partner, and keeps its settings', as
   })
 })
 
-test('the old data of a lost site are never deleted, even if its partner was upgraded meanwhile', async () => {
+test('--rejoin does not mark the old data of a lost site for deletion, even if its partner was upgraded meanwhile', async () => {
   for (const config of [PARTNER, { standby_cluster: { ...FOLLOWS.standby_cluster, rejoined: [] } }]) {
     const world = besideUpgraded(config, UPGRADE)
     assert.equal((await world.run(...REJOIN, '--force', '--host=west1')).code, 0)
@@ -118,7 +118,7 @@ test('the old data of a lost site are never deleted, even if its partner was upg
   }
 })
 
-test("the old data of a standby cluster's member are never deleted, unless their WAL ends at the partner's last checkpoint before the upgrade", async () => {
+test("--rejoin keeps the old data of a standby cluster's member, unless their WAL is known to end at the partner's last checkpoint before its upgrade", async () => {
   const { last_checkpoint: _mark, ...unmarked } = UPGRADE
   for (const [why, record, checkpoint] of [
     ['a lost site that was demoted by hand', UPGRADE, ['1', '0/4000028', '1690000000', 't']],
@@ -135,13 +135,13 @@ test("the old data of a standby cluster's member are never deleted, unless their
   }
 })
 
-test('the old data of a member that an earlier --rejoin has copied may be deleted, without a check of its WAL', async () => {
+test('after an upgrade of the partner, --rejoin marks the data that an earlier --rejoin has copied for deletion, without checking their WAL', async () => {
   const world = besideUpgraded(REJOINED, UPGRADE, [], [])
   assert.equal((await world.run(...REJOIN, '--force')).code, 0)
   assert.match(JSON.stringify(world.written), /"replaces":\["east1"\]/)
 })
 
-test('another system identifier, another source, and a host that cannot take the copy are refused before anything changes', async () => {
+test("--rejoin changes nothing if the partner is no upgrade of this database, --host names another source, or a member's host is not ready for the new version", async () => {
   const older = besideUpgraded(FOLLOWS, UPGRADE)
   older.answer = () => ({ kind: 'answered', status: 501, body: '' })
   const foreign = { ...UPGRADE, old: { major: 15, system: '6' } }
@@ -158,14 +158,14 @@ test('another system identifier, another source, and a host that cannot take the
   }
 })
 
-test('without --rejoin, a cluster that restores from its own archive is warned of abandoned WAL there', async () => {
+test('demote-cluster without --rejoin warns of abandoned WAL in the archive if the cluster has a restore_command', async () => {
   for (const recovery_conf of [{ restore_command: 'pgbackrest archive-get %f %p' }, {}]) {
     const { err } = await east({ role: 'primary' }, { postgresql: { recovery_conf } }).run('demote-cluster', '--host=w')
     assert.equal(/abandoned WAL.*--rejoin/.test(err), 'restore_command' in recovery_conf, err)
   }
 })
 
-test('without --rejoin, a source with another system identifier is refused, but not one that cannot be asked', async () => {
+test('demote-cluster without --rejoin refuses a source with another system identifier, but accepts a source that it cannot log in to', async () => {
   const own = '7000000000000000001'
   const demote = async (answer: readonly string[] | null) => {
     const world = east({ role: 'primary' })

@@ -50,8 +50,8 @@ EXTRACT(epoch FROM pg_catalog.pg_postmaster_start_time())::text
 FROM pg_catalog.pg_control_system()`
 
 /**
- * Makes a lost site the standby cluster of its partner, or lets a standby cluster follow its partner's major upgrade or rollback. One write
- * to the DCS decides it, and the agents do the rest.
+ * Makes a lost site the standby cluster of its partner, or lets a standby cluster follow its partner's major upgrade or rollback. The command makes a
+ * single write to the dynamic configuration, and the agents do the rest.
  */
 export async function rejoinSite(session: Session, request: RejoinRequest): Promise<void> {
   const { cluster } = request

@@ -9,7 +9,7 @@ export interface SqlRows {
   readonly kind: 'rows'
   readonly columns: readonly SqlColumn[]
   readonly rows: readonly (readonly (string | null)[])[]
-  /** The last warning that the server sent while the text ran. */
+  /** The last warning that the server sent while the SQL text ran. */
   readonly warning?: string
 }
 
@@ -23,7 +23,7 @@ export interface SqlFailure {
 export type SqlAnswer = SqlRows | { readonly kind: 'nothing to fetch' } | SqlFailure
 
 export interface SqlSession {
-  /** Runs a text of one statement or several; the answer is that of the last one. */
+  /** Runs one SQL statement or several, and returns the answer to the last one. */
   run(sql: string): Promise<SqlAnswer>
   close(): void
 }

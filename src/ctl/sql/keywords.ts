@@ -12,7 +12,7 @@ const VARIABLES: Readonly<Record<string, string>> = {
   PGAPPNAME: 'application_name',
 }
 
-/** Returns the connection parameters of the environment. A service takes precedence over single variables. */
+/** Returns the connection parameters from libpq's environment variables. Those of `service`, from the connection service file, take precedence. */
 export function environmentKeywords(env: Readonly<Record<string, string | undefined>>, service: Keywords): Keywords {
   const own = Object.entries(VARIABLES).flatMap(([variable, keyword]) => {
     const value = env[variable]

@@ -54,7 +54,7 @@ export function cautions(source: Side, target: Side): readonly string[] {
   ]
 }
 
-/** These keys differ by design, or the swap sets them. */
+/** The keys that are left out when the two configurations are compared, because they differ by design or the swap sets them. */
 const OWN_KEYS = [
   'upgrade_in_place',
   'standby_cluster',
@@ -67,7 +67,7 @@ const OWN_KEYS = [
 /** The values of these keys may contain a password. */
 const UNSHOWN = /command|conninfo|password|secret|pg_hba/
 
-/** Each cluster keeps its dynamic configuration, so the new primary runs with the target's. */
+/** Lists the settings that differ. They matter because each cluster keeps its dynamic configuration, so the new primary runs with the target's. */
 function differences(source: Side, target: Side): readonly string[] {
   const [from, to] = [new Map(leaves(source.document)), new Map(leaves(target.document))]
   const shown = (key: string, value: Json | undefined): string =>

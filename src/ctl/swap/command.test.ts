@@ -30,7 +30,7 @@ function twoClusters(replayed: number): TestWorld {
   return world
 }
 
-test('--check names the next step and what the standby cluster lacks, and writes nothing', async () => {
+test('--check names the next step, warns that the standby cluster lacks the logical slots and synchronous_mode, and writes nothing', async () => {
   const world = twoClusters(1000)
   const { code, out, err } = await world.run('swap-clusters', '--to', 'copy', '--check')
   assert.match(out, /Nothing blocks the next step: Prepare copy/)
@@ -38,7 +38,7 @@ test('--check names the next step and what the standby cluster lacks, and writes
   assert.deepEqual([code, world.written], [0, []])
 })
 
-test('--check lists the settings that differ, without the text of commands', async () => {
+test('--check lists the settings that differ between the two clusters, but hides the value of archive_command', async () => {
   const world = twoClusters(1000)
   const configure = (name: string, config: JsonObject): unknown =>
     world.clusters.set(name, { ...world.clusters.get(name), config })
@@ -62,7 +62,7 @@ test('--check lists the settings that differ, without the text of commands', asy
   assert.equal(code, 0)
 })
 
-test('bad input, a lagging standby cluster and a declined confirmation change nothing', async () => {
+test('swap-clusters writes nothing after a wrong option, with a lagging standby cluster, or if the user declines', async () => {
   const cases: readonly (readonly [readonly string[], RegExp])[] = [
     [[], /Name the standby cluster with --to/],
     [['--to', 'orders'], /names the cluster itself/],
@@ -84,13 +84,13 @@ test('bad input, a lagging standby cluster and a declined confirmation change no
   assert.deepEqual(world.written, [])
 })
 
-test("the configuration file of the standby cluster is not overridden by this cluster's environment variables", async () => {
+test("--to-config finds the standby cluster by the given file, which this cluster's environment variables do not override", async () => {
   const world = twoClusters(1000)
   world.files['/dr.yml'] = 'scope: copy\netcd3:\n  host: 127.0.0.1:2380\n'
   assert.match((await world.run('swap-clusters', '--to-config', '/dr.yml', '--check')).out, /Prepare copy/)
 })
 
-test('a write that the DCS keeps refusing ends the command with the reason', async () => {
+test('if the DCS keeps refusing a write, swap-clusters ends and prints the reason', async () => {
   const world = twoClusters(1000)
   world.storeAnswers = 'refused'
   assert.match(

@@ -14,7 +14,10 @@ export interface Address {
   readonly port: number | string
 }
 
-/** Adds to the target the slot from which the source will stream. That is done now, so that all the target's members have it at the promotion. */
+/**
+ * Marks the target as prepared, and adds the slot from which the source will stream. The slot is added this early so that all the target's members
+ * have it by the time of the promotion.
+ */
 export function preparedTarget(target: Side, source: Side, id: string): JsonObject {
   const { document, settings } = target
   const name = settings.standbyCluster?.primarySlotName ?? null

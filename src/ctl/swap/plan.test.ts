@@ -10,7 +10,7 @@ import { groupOf } from '../dcs/snapshot.ts'
 import type { Server, Side, Sides } from './facts.ts'
 import { afterLook, newRun, nextStep, type Run, type Step } from './plan.ts'
 
-/** A cluster whose agent acts on its configuration whenever the test lets it. */
+/** A model of a cluster. Its agent acts on the configuration only when the test calls `cycle`. */
 class Model {
   readonly scope: string
   document: JsonObject
@@ -158,7 +158,7 @@ test('a swap that was interrupted at any step can be resumed or rolled back', ()
   }
 })
 
-test('concurrent runs in both directions that are killed, delayed or give up never leave two writable clusters or lose WAL', () => {
+test('concurrent swap commands in both directions that are killed, delayed or give up never leave two writable clusters or lose WAL', () => {
   let promotions = 0
   for (let seed = 1; seed <= 60; seed++) {
     let state = seed * 7919
@@ -226,7 +226,7 @@ test('every obstacle to a swap is reported before the first write', () => {
   }
 })
 
-test('a leader that does not acknowledge the swap is not stopped', () => {
+test('the primary cluster is not demoted while its leader has not acknowledged the swap', () => {
   const [east, west] = clusters()
   drive(west, east, /Demote/)
   east.acknowledged = null

@@ -66,13 +66,15 @@ export type Step =
 export interface Wait {
   readonly kind: 'wait'
   readonly reason: string
-  /** Which time limit applies: `--max-lag` for `lag`, `--timeout` for `step`, and a short fixed one for `answer`. */
+  /** Which time limit applies: `--max-lag` for `lag`, `--timeout` for `step`, and a short fixed limit for `answer`. */
   readonly limit: 'lag' | 'answer' | 'step'
   /** The swap to roll back on a timeout. If this is `null`, the command fails and leaves things as they are. */
   readonly abortsId: string | null
 }
 
-/** The next step towards `wanted` being the primary cluster, from any state. A rollback is the same with the sides exchanged. */
+/**
+ * Returns the next step that makes `wanted` the primary cluster, from any state. A rollback is a run in which `wanted` is the old primary cluster.
+ */
 export function nextStep(sides: Sides, run: Run): Step {
   const { wanted, other } = sides
   const [target, source] = wanted.settings.clusterSwap?.role === 'target' ? [wanted, other] : [other, wanted]
@@ -124,7 +126,7 @@ interface Pair {
 function withoutTarget({ wanted, other }: Sides, run: Run): Step {
   const left = [wanted, other].find(({ settings }) => settings.clusterSwap)
   if (isStandby(wanted) && isStandby(other))
-    // The source is promoted again only after the target has recorded that it will never be promoted.
+    // Neither cluster is promoted here: a demoted source is promoted again only after its target has recorded that the swap is aborted.
     return refuse(`both ${wanted.name} and ${other.name} are standby clusters, and no swap between them is in progress`)
   if (left) return write(left, withoutSwap(left), `Remove what an earlier swap left in ${left.name}`)
   if (!isStandby(wanted))

@@ -23,7 +23,7 @@ export interface SwapOptions {
 const FIRST_PAUSE_MS = 40
 const LONGEST_PAUSE_MS = 1000
 const ANSWER_MS = 10_000
-/** A wait is shown after this time, and again every `ANSWER_MS`. */
+/** The reason for a wait is printed after this time, and again every `ANSWER_MS`. */
 const QUIET_MS = 2000
 const RESUME = 'Run the command again to resume, or with --rollback'
 
@@ -102,7 +102,7 @@ class Swapper {
     }
   }
 
-  /** The facts are stale by the time the user has answered, so the step is planned again. */
+  /** Asks the user for confirmation. The state of the clusters may have changed by the time of the answer, so the step is then planned again. */
   async #confirm({ wanted, other }: Sides): Promise<void> {
     const question = `Are you sure you want to make ${wanted.name} the primary cluster, and ${other.name} its standby cluster?`
     if (!(await confirm(this.#session.terminal, question))) throw new CtlError('Aborted cluster swap')

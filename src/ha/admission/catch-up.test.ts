@@ -7,7 +7,7 @@ import { Scene } from '../testing/scene.ts'
 
 const STRICT = { synchronous_mode: true, synchronous_mode_strict: true }
 
-/** The former primary a has the lock, and more WAL than its synchronous standby. */
+/** The former primary `a` has the lock and is not promoted yet. It has more WAL than its synchronous standby `b`. */
 async function waitingLeader(): Promise<Scene> {
   const s = new Scene()
     .config(STRICT)
@@ -30,7 +30,7 @@ test('a leader reports the standby that lacks its WAL, and is promoted when the 
   assert.deepEqual(problems(s), [])
 })
 
-test('an election winner that was lost before its promotion is not mistaken for a former primary that now runs as a replica', async () => {
+test("a new leader still waits for its standbys if the sync key's leader is a replica that won an election but was never promoted, and not if it is a former primary", async () => {
   for (const [timeline, rule] of [
     [null, 'promotion-postponed-standbys'],
     [1, 'promotion-postponed-standbys'],
@@ -53,7 +53,7 @@ test('a leader that is waiting for its standbys is promoted when the cluster is 
   assert.equal((await s.cycle()).rule, 'promote-with-lock')
 })
 
-test('an empty member copies the leader only after its promotion', async () => {
+test('an empty member copies the leader only after the leader has been promoted', async () => {
   const s = new Scene().config(STRICT).leader('b').stopped('shut down')
   s.server.directory = { kind: 'empty' }
   assert.equal((await s.member('b', { role: 'replica' }).cycle()).rule, 'wait-for-leader')
@@ -62,7 +62,7 @@ test('an empty member copies the leader only after its promotion', async () => {
   assert.equal((await s.member('b', { role: 'primary' }).cycle()).rule, 'clone')
 })
 
-test('a standby that has run without synchronous_standby_names is promoted once its checkpointer has read that setting, without a second wait', async () => {
+test('a leader whose promotion was postponed until its checkpointer has read synchronous_standby_names does not wait for its standbys a second time', async () => {
   const s = await waitingLeader()
   const observe = s.ha.sql.observe.bind(s.ha.sql)
   s.ha.sql.observe = async (signal) => {
@@ -98,7 +98,7 @@ test('neither the promotion nor the first commits wait for a delayed replica', a
     }
 })
 
-test('a leader in strict mode counts the WAL of a delayed replica, and reports the delay while that replica lacks WAL', async () => {
+test('in strict mode a leader is promoted if a delayed replica has its WAL, and reports the delay while that replica lacks WAL', async () => {
   assert.equal((await withDelayedReplica(1000, STRICT).cycle()).rule, 'promote-by-acquiring')
   assert.match((await withDelayedReplica(900, STRICT).cycle()).text, /the replay on c is delayed or paused/)
 })

@@ -46,7 +46,7 @@ export async function letStandbysCatchUp(c: Scope, heard: readonly PeerStatus[] 
   if (verdict?.kind === 'wait') {
     const text = `PostgreSQL stays read-only: ${verdict.because}`
     if (waitedMs >= REPORT_MS && c.problems.report('clients_not_admitted', text)) log.warning(text)
-    // No polling is needed while no standby is listed, because the key of a member that returns wakes the loop.
+    // The next cycle begins at once. That is not needed during a long wait without any standby, because the key of a returning member wakes the loop.
     if (possibleStandbys(c).length > 0 || waitedMs < REPORT_MS) c.alarm.set(clock.now())
     return verdict.because
   }
@@ -117,7 +117,7 @@ async function pollStandbys(c: Scope, heard: readonly PeerStatus[]): Promise<Cat
     answered = standbys
     return false
   })
-  // With `member_slots_ttl: 0` only a leader has the members' slots.
+  // With `member_slots_ttl: 0` only a leader has slots for the members, so they must be created now for the standbys to stream.
   await syncSlots(c)
   for (let ms = POLL_MS; !isOver() && clock.now() < until && !signal.aborted; ms *= 1.3) {
     await clock.sleep(ms, signal)
@@ -154,7 +154,10 @@ function judge(c: Scope, end: CatchUpFacts['end'], reports: readonly Standby[]):
   return judgeCatchUp({ name, view, settings, end, standbys, ...times })
 }
 
-/** The WAL senders also show a new copy and a starting standby, whose agents report no position, and a voter that has no agent. */
+/**
+ * Reads the standbys' positions from `pg_stat_replication`. That view also shows a new copy and a starting standby, whose agents report no position,
+ * and a synchronous standby whose agent is down.
+ */
 async function streamingStandbys(c: Scope, timeline: Timeline | null): Promise<readonly Standby[]> {
   const nameOf = memberNames(c)
   const possible = possibleStandbys(c).map(({ name }) => name)

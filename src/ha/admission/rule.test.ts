@@ -20,20 +20,20 @@ function verdict(standbys: readonly Standby[], ms = 0, cluster = {}, stalledMs =
   return judgeCatchUp({ ...leader(cluster), end, standbys, waitedMs: ms, stalledMs }).kind
 }
 
-test('a leader does not wait if as many standbys have its WAL as a commit needs', () => {
+test('a leader stops waiting for its standbys once as many of them have its WAL as must confirm a commit', () => {
   assert.equal(verdict([at('b', 1000), at('c', 900)]), 'replicated')
   assert.equal(verdict([at('b', 999), at('c', 900)]), 'wait')
   assert.equal(verdict([at('b', 1000), at('c', 900)], 0, { quorum: 0 }), 'wait')
   assert.equal(verdict([at('c', 1000)], 0, { keyOf: 'b', voters: ['a'], quorum: 0 }), 'replicated')
 })
 
-test('one standby with all WAL is enough once the other standbys have received nothing for a second', () => {
+test("after a second, one standby with all of the leader's WAL ends the wait, even if it is not synchronous or a commit needs two standbys", () => {
   assert.equal(verdict([at('b', 1000), at('c', 900)], 1000, { quorum: 0 }), 'replicated')
   assert.equal(verdict([at('d', 1000), at('e', 10)], 1000, {}, 0), 'replicated')
   assert.deepEqual([verdict([at('d', 1000)]), verdict([at('d', 1000)], 1000)], ['wait', 'replicated'])
 })
 
-test('a standby that needs a rewind or a copy is not waited for, but one that has not passed the timeline fork is', () => {
+test('a leader does not wait for a standby that needs a rewind or a copy, but waits for one that has yet to pass the timeline fork', () => {
   assert.equal(verdict([at('b', 2000, 1)]), 'give up')
   assert.equal(verdict([{ ...SILENT, state: 'empty' }]), 'give up')
   assert.equal(verdict([at('b', 100, 3)]), 'give up')
@@ -41,23 +41,23 @@ test('a standby that needs a rewind or a copy is not waited for, but one that ha
   assert.equal(verdict([at('b', 2000, 1), at('c', 900)]), 'wait')
 })
 
-test('strict mode waits without a limit while there is no other member or a standby makes progress, and otherwise for ttl', () => {
+test('in strict mode a leader waits for standbys without a limit while there is no other member or a standby makes progress, and otherwise for ttl', () => {
   assert.equal(verdict([], 3_600_000), 'wait')
   assert.equal(verdict([at('b', 900)], 3_600_000, {}, 29_999), 'wait')
   for (const standby of [at('b', 900), SILENT]) assert.equal(verdict([standby], 30_000), 'give up')
 })
 
-test('strict mode waits only retry_timeout for a standby that does not accept connections', () => {
+test('in strict mode a leader waits only retry_timeout for a standby that does not accept connections', () => {
   const starting = { ...at('b', 900), state: 'not ready' } as const
   assert.deepEqual([verdict([starting], 9999), verdict([starting], 10_000)], ['wait', 'give up'])
 })
 
-test('without strict mode the wait ends after retry_timeout, or a second if no standby answers', () => {
+test('without strict mode a leader waits for its standbys at most retry_timeout, or one second if no standby answers', () => {
   const after = (standby: Standby, ms: number) => verdict([standby], ms, { strict: false }, 0)
   assert.deepEqual([after(at('b', 900), 9999), after(at('b', 900), 10_000)], ['wait', 'give up'])
   assert.deepEqual([after(SILENT, 999), after(SILENT, 1000)], ['wait', 'give up'])
 })
 
-test('a leader that no other member could replace needs no standby', () => {
+test('a leader does not wait for standbys if the sync key names no other member that could replace it', () => {
   assert.deepEqual([needsStandbys(leader({})), needsStandbys(leader({ voters: [], quorum: 0 }))], [true, false])
 })

@@ -2,8 +2,8 @@
  * Clients should see only commits that are replicated. A primary shows every commit in its WAL, also those that were still waiting for a
  * standby. So in the synchronous modes a leader stays a hot standby until the other members have its WAL.
  *
- * No acknowledged commit depends on this wait: `synchronous_standby_names` protects those. That is why the wait ends whenever it could keep a
- * standby from returning, such as a standby that needs a primary for its rewind.
+ * No acknowledged commit depends on this wait: `synchronous_standby_names` protects those. So the wait ends whenever it could keep a standby from
+ * returning, for example if that standby needs a primary for its rewind.
  */
 
 import type { Member } from '../../cluster/keys/member.ts'
@@ -21,13 +21,13 @@ export interface Leader extends ClusterFacts {
   readonly name: string
 }
 
-/** Another member that could be a synchronous standby. `null`: not known. */
+/** Another member that could be a synchronous standby. Its `lsn` and `timeline` are `null` if they are not known. */
 export interface Standby {
   readonly name: string
   readonly lsn: Lsn | null
   readonly timeline: Timeline | null
   /**
-   * Absent: it streams, or runs and knows its position. `silent`: its agent has said nothing about its server. `empty`: it has no data.
+   * Not set if the standby streams, or runs and knows its position. `silent`: its agent has said nothing about its server. `empty`: it has no data.
    * `not ready`: its server is stopped or starting. `delayed`: its replay is delayed or paused, so it cannot begin to stream.
    */
   readonly state?: 'silent' | 'empty' | 'not ready' | 'delayed'
@@ -57,7 +57,7 @@ interface Tally extends CatchUpFacts {
   readonly isStrict: boolean
   /** The delayed replicas, which are not waited for. */
   readonly delayed: readonly Standby[]
-  /** The other standbys that have answered. */
+  /** The standbys that have answered and are not in `delayed`. */
   readonly awaited: readonly Standby[]
   /** Those of `awaited` that have all of the leader's WAL, and those that do not. */
   readonly holders: readonly Standby[]
@@ -67,7 +67,7 @@ interface Tally extends CatchUpFacts {
   readonly needed: number
 }
 
-/** @returns `null`: the next rule is asked */
+/** @returns `null` if this rule does not end the wait, so that the next rule is tried */
 type CatchUpRule = (tally: Tally) => CatchUpVerdict | null
 
 /** The reasons to end the wait, in their order. The first rule that decides ends it. */
@@ -108,7 +108,7 @@ function anyCopyAfterGrace({ view, holders, behind, stalledMs, waitedMs }: Tally
   return { kind: 'replicated', because: `its WAL is on ${names(holders)}` }
 }
 
-/** Ends the wait if all awaited standbys need a rewind or a copy. Both need a primary, so the leader and they would wait for each other. */
+/** Ends the wait if all awaited standbys need a rewind or a copy. Both repairs need a primary, so waiting for them would be a deadlock. */
 function standbysNeedPrimary({ awaited, end }: Tally): CatchUpVerdict | null {
   if (awaited.length === 0 || !awaited.every((one) => one.state === 'empty' || hasDiverged(one, end))) return null
   return { kind: 'give up', because: `${names(awaited)} must first be rewound or copied from a primary` }
@@ -117,9 +117,9 @@ function standbysNeedPrimary({ awaited, end }: Tally): CatchUpVerdict | null {
 /** In strict mode the leader waits as long as a standby makes progress. */
 function strictWaitStalled(tally: Tally): CatchUpVerdict | null {
   const { isStrict, standbys, awaited, settings, stalledMs } = tally
-  // Without any other member a strict primary could not commit either, so that wait has no limit.
+  // Without any other member a primary in strict mode could not commit anyway, so the wait then has no limit.
   if (!isStrict || standbys.length === 0) return null
-  // A standby that does not accept connections may be waiting for a primary.
+  // A standby that does not accept connections may itself be waiting for a primary, so the shorter limit applies if all are in that state.
   const isNoneReady = awaited.length > 0 && awaited.every(({ state }) => state !== undefined)
   const limitMs = isNoneReady ? settings.retryTimeoutMs : settings.ttlMs
   return stalledMs >= limitMs ? { kind: 'give up', because: shortfallText(tally) } : null

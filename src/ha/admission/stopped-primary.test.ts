@@ -18,20 +18,20 @@ function strictLeader(clusterState: string, unarchived: number): Scene {
   return s.stopped(clusterState)
 }
 
-test('a crashed leader whose archive keeps up waits for its standby in recovery', async () => {
+test('a crashed leader without an archive backlog starts read-only if its synchronous standby does not answer', async () => {
   const expected = ['single user recovery', 'start following nobody as replica']
   assert.deepEqual(await steps(strictLeader('in production', 1)), expected)
 })
 
-test('a crashed leader with an archive backlog starts as a primary', async () => {
+test('a crashed leader with an archive backlog starts as a primary, although its synchronous standby does not answer', async () => {
   assert.deepEqual(await steps(strictLeader('in production', 2)), ['start as primary'])
 })
 
-test('a leader that was shut down cleanly starts as a primary', async () => {
+test('a leader that was shut down cleanly starts as a primary, although its synchronous standby does not answer', async () => {
   assert.deepEqual(await steps(strictLeader('shut down', 0)), ['start as primary'])
 })
 
-test('after a reboot the unarchived WAL is saved before the crash recovery only if another member leads', async () => {
+test('after a reboot a crashed primary archives its WAL backlog before the crash recovery only if another member has the lock', async () => {
   const rebooted = (leader: string | null): Scene => new Scene().leader(leader).stopped('in production')
   assert.deepEqual(await steps(rebooted('a')), ['single user recovery'])
   assert.deepEqual(await steps(rebooted(null)), ['single user recovery'])

@@ -33,7 +33,7 @@ const SOURCES: Readonly<Record<ClusterStage, readonly DataSource[]>> = {
   led: ['member', 'backup'],
 }
 
-/** `null`: the member waits. */
+/** Returns where an empty member gets its data from, or `null` if it has to wait. */
 export function chooseSource(stage: ClusterStage, available: Readonly<Record<DataSource, boolean>>): DataSource | null {
   return SOURCES[stage].find((source) => available[source]) ?? null
 }

@@ -4,7 +4,7 @@ import { runCycle } from '../cycle.ts'
 import { Scene } from '../testing/scene.ts'
 import { bootstrapOnRequest } from './bootstrap.ts'
 
-test('after a wipe of the DCS, a member that lost its data waits ttl for the members that have some', async () => {
+test('after a wipe of the DCS, a member that has lost its data waits ttl for members with data before it creates a new cluster', async () => {
   const s = new Scene().leader('b')
   await s.cycle()
   s.newCluster()
@@ -44,7 +44,7 @@ function listing(...members: string[]): Scene {
 
 const request = (s: Scene) => bootstrapOnRequest(s.ha, new AbortController().signal)
 
-test('no cluster is created until every listed member is present and empty', async () => {
+test('no cluster is created until every member in bootstrap.members is present and empty', async () => {
   const s = listing('a', 'b', 'c', 'd')
   assert.equal((await s.cycle()).rule, 'wait-for-leader')
   assert.match(s.problems.list[0]?.text ?? '', /: d is absent .* Waiting for its agent to start$/)
@@ -57,7 +57,7 @@ test('no cluster is created until every listed member is present and empty', asy
   assert.deepEqual(s.problems.list, [])
 })
 
-test('a member that this agent has seen outside the Raft group does not count as absent, even before a member key reports it', async () => {
+test('if this agent has seen a member with the Raft log of an earlier group, a bootstrap request is refused for that reason, and no member is reported as absent', async () => {
   const s = listing('d')
   s.problems.report('raft_outsider', 'stays out')
   assert.match((await request(s)).text, /a member has the Raft log of an earlier group/)
@@ -82,7 +82,7 @@ test('a bootstrap request overrides the wait for an absent member, but is refuse
   assert.deepEqual(await request(listing('d')), { ok: true, text: 'trying to bootstrap a new cluster' })
 })
 
-test('the Raft log of an earlier group blocks a bootstrap, also where no member is listed', async () => {
+test('no cluster is created while a member key reports the Raft log of an earlier group, even if bootstrap.members is empty', async () => {
   const s = listing()
   s.member('b', { role: 'uninitialized', problems: [{ code: 'raft_outsider', text: '192.0.2.3:2380 stays out' }] })
   assert.equal((await s.cycle()).rule, 'wait-for-leader')
@@ -90,9 +90,9 @@ test('the Raft log of an earlier group blocks a bootstrap, also where no member 
 
 for (const [sign, appear] of Object.entries({
   'publishes its key': (s: Scene) => s.member('c', { role: 'replica' }),
-  'writes initialize': (s: Scene) => s.keys.set('initialize', '7999999999999999999'),
+  'writes the initialize key': (s: Scene) => s.keys.set('initialize', '7999999999999999999'),
 })) {
-  test(`a bootstrap ends in the middle of a step when a member with data ${sign}`, async () => {
+  test(`a running bootstrap is cancelled and its server stopped when a member with data ${sign}`, async () => {
     const s = listing()
     const create = (signal: AbortSignal) => new Promise((end) => signal.addEventListener('abort', () => end(false)))
     Object.assign(s.ha.bootstrap, { create })
@@ -103,7 +103,7 @@ for (const [sign, appear] of Object.entries({
   })
 }
 
-test('a new cluster takes no lock when another member has replaced initialize first', async () => {
+test('a bootstrapping member does not take the lock if another member has overwritten the initialize key first', async () => {
   const s = new Scene().primary().leader(null).remembers('bootstrap', { active: true, result: true })
   for (const name of ['b', 'c']) s.member(name, { role: 'uninitialized' })
   s.keys.set('initialize', '')
@@ -112,7 +112,7 @@ test('a new cluster takes no lock when another member has replaced initialize fi
   assert.ok(!s.did('take'))
 })
 
-test('only a request creates a cluster while a member has data that were set aside for a copy', async () => {
+test('while a member has old data that were set aside for a copy, a new cluster is created only on a bootstrap request', async () => {
   const own = listing()
   Object.assign(own.ha.copies, { reportOldData: async () => own.problems.report('old_data_kept', 'data.replaced') })
   const other = listing().member('c', { role: 'uninitialized', problems: [{ code: 'old_data_kept', text: 'x' }] })
@@ -123,7 +123,7 @@ test('only a request creates a cluster while a member has data that were set asi
   }
 })
 
-test('a failed bootstrap deletes the initialize key only if it has read the empty key both before and after stopping its server', async () => {
+test('a failed bootstrap does not delete the initialize key if another member created it during the stop of the server, or the DCS cannot be read afterwards', async () => {
   const rivalClaims = (s: Scene): void => void s.keys.set('initialize', '')
   const readFails = (s: Scene): void => void Object.assign(s.answers, { load: 'unknown' })
   for (const meanwhile of [rivalClaims, readFails]) {

@@ -55,7 +55,8 @@ export function noteJoinAborted(memory: Pick<Memory, 'bootstrap'>): void {
 export async function fillEmptyDirectory(c: Cycle): Promise<CycleResult> {
   const { view, settings } = c
   if (view.initialize !== null) change(c.memory, { missingSince: null })
-  // Without a leader, data that were set aside may be the last copy. The other members must learn that before the DCS is lost too.
+  // Without a leader, data that were set aside may be the last copy. They are reported now, so that no member creates an empty cluster if the DCS is
+  // wiped as well.
   if (!isLocked(view)) await c.copies.reportOldData?.()
   if (isPromotionAhead(c)) return result('wait-for-leader')
   // The old data of a site that rejoins will never lead, so a member that still has them is not waited for.
@@ -176,7 +177,7 @@ type Founder = Pick<
   | 'postgres'
 >
 
-/** Exactly one member may initialize: the one that creates the key. `null`: the DCS does not answer. */
+/** Begins the bootstrap if this member is the one that creates the `initialize` key. @returns `null` if the DCS does not answer */
 async function raceForInitialize(c: Founder & Pick<Cycle, 'settings' | 'signal'>): Promise<CycleResult | null> {
   const { memory, settings, dcs, bootstrap } = c
   const won = await inStore(c, (budget) => dcs.writeInitialize('', { createOnly: true }, budget))
@@ -253,7 +254,7 @@ async function publish(c: Cycle, identifier: string): Promise<CycleResult> {
     described === 'done' &&
     (!isSynchronous || (await writeSync(c, name, new NameSet(), 0)) === 'done') &&
     (await takeLock(c)) === 'done'
-  // The server holds its commits meanwhile. The next cycle repeats these writes, or demotes it if the DCS stays away.
+  // Commits on the server wait meanwhile. The next cycle repeats these writes, or demotes the server if the DCS is still unreachable.
   if (!isPublished) return reportOutage(c)
   change(memory, { active: false })
   await guardLease(c)
@@ -267,9 +268,9 @@ async function publish(c: Cycle, identifier: string): Promise<CycleResult> {
 }
 
 /**
- * Leaves nothing behind that would block another try. The server stops first, so that the next member's cluster never runs beside it. That
- * takes time, in which a member with data may write its system identifier to `initialize`, so the DCS is read again before that key is
- * deleted.
+ * Abandons this member's bootstrap, and leaves nothing behind that would block another attempt. The server stops first, so that the next member's
+ * cluster never runs beside it. During that stop a member with data may write its system identifier to `initialize`, so the DCS is read again before
+ * that key is deleted.
  */
 async function giveUp(
   c: StoreReader &

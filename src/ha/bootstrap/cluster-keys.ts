@@ -1,7 +1,7 @@
 /**
- * Invariant: a cluster that has a leader is described in the DCS. Without `initialize` an empty member could create a second cluster,
- * and without `config` the members could disagree about the mode of replication. A bootstrap establishes this before it takes the
- * lock. The leader establishes it again after a wipe of the DCS, or when its server was adopted.
+ * Invariant: a cluster that has a leader also has the keys `initialize` and `config` in the DCS. Without `initialize` an empty member could create a
+ * second cluster, and without `config` the members could disagree about the mode of replication. A bootstrap writes both keys before it takes the
+ * lock. The leader writes them if they are missing, after a wipe of the DCS or when its server was adopted.
  */
 import { type ClusterView, isSystemIdentifier } from '../../cluster/keys/view.ts'
 import type { StoreOutcome } from '../../ports/dcs.ts'

@@ -3,7 +3,10 @@ import { test } from 'node:test'
 import type { Replacements, UnfinishedData } from '../../ports/postgres-recovery.ts'
 import { Scene } from '../testing/scene.ts'
 
-/** Runs a cycle on data that a marker shows as unfinished, and checks that nothing starts. @returns what the cycle found to replace them with */
+/**
+ * Runs a cycle on data that a marker shows as unfinished, and checks that nothing starts.
+ * @returns the sources from which the cycle would replace those data
+ */
 async function offeredIn(s: Scene): Promise<readonly Replacements[]> {
   const offers: Replacements[] = []
   const unfinished: Pick<UnfinishedData, 'isMarked' | 'settle'> = {
@@ -19,7 +22,7 @@ async function offeredIn(s: Scene): Promise<readonly Replacements[]> {
   return offers
 }
 
-test('unfinished data are replaced only from a leader that answers and has the same system identifier', async () => {
+test('the data of an unfinished copy are replaced only from a leader that answers and has the same system identifier, and not in a pause', async () => {
   assert.deepEqual(await offeredIn(new Scene().leader('b')), ['leader'])
   const [silent, foreign, wiped, own] = [
     new Scene().leader('b'),
@@ -37,7 +40,7 @@ test('unfinished data are replaced only from a leader that answers and has the s
   assert.deepEqual(await offeredIn(paused), ['hands off'])
 })
 
-/** The cluster was shut down at LSN 5000 on timeline 2, and `initialize` was deleted. */
+/** The cluster was shut down at LSN 5000 on timeline 2, and `initialize` was deleted. @returns the DCS writes of one cycle of member `a` */
 async function writesOf(
   lastLeader: string,
   data: { readonly timeline: number; readonly lsn: number },
@@ -64,7 +67,7 @@ test('after pg_upgrade the old positions and timelines are removed from the DCS 
   ])
 })
 
-test('the positions and timelines in the DCS are kept for an old backup, a diverged member and the unchanged leader', async () => {
+test('a member that writes a missing initialize key keeps the positions and timelines in the DCS if its data are an old backup, have diverged or were not upgraded', async () => {
   assert.deepEqual(await writesOf('a', { timeline: 1, lsn: 2000 }), ['initialize'])
   assert.deepEqual(await writesOf('b', { timeline: 1, lsn: 9000 }), ['initialize'])
   assert.deepEqual(await writesOf('a', { timeline: 2, lsn: 9000 }), ['initialize'])
@@ -90,7 +93,7 @@ async function unstoppable(s: Scene, directory: Scene['server']['directory']): P
 }
 
 for (const directory of [{ kind: 'empty' }, { kind: 'inaccessible', reason: 'EIO' }] as const)
-  test(`a primary with an ${directory.kind} data directory keeps its fence and its lock until it has stopped`, async () => {
+  test(`a primary with an ${directory.kind} data directory keeps its fence and its lock until its server has stopped`, async () => {
     const s = await unstoppable(new Scene().primary(), directory)
     const { rule } = await s.cycle()
     assert.ok(s.ha.fence.isRunning)
@@ -101,7 +104,7 @@ for (const directory of [{ kind: 'empty' }, { kind: 'inaccessible', reason: 'EIO
     assert.ok(!s.ha.fence.isRunning && s.did('release'))
   })
 
-test('a leader without data keeps its lock until the server that its fence guards has been killed', async () => {
+test('a leader whose data directory is empty keeps its lock until the fence has killed the server that ran on the lost data', async () => {
   const s = new Scene().leader('a').stopped('shut down')
   s.server.directory = { kind: 'empty' }
   let isKilled = false

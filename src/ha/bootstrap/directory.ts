@@ -1,4 +1,4 @@
-/* Gathers the facts for standing.ts, and carries out its verdict. */
+/* Examines the data directory for standing.ts, which decides whether the member may use its data, and carries out that decision. */
 import { NO_STATUS } from '../../cluster/keys/status.ts'
 import { isSystemIdentifier, leaderMember } from '../../cluster/keys/view.ts'
 import type { Replacements } from '../../ports/postgres-recovery.ts'
@@ -76,7 +76,7 @@ export async function handleUnusableData(c: Cycle, obstacle: Obstacle): Promise<
 
 /** Stops the server and releases the lock, if the obstacle demands it. @returns false: the server could not be stopped */
 export async function standDown(c: Cycle, { server, releasesLock }: Omit<Obstacle, 'outcome'>): Promise<boolean> {
-  // A server that still runs may take writes, so the lock and the fence stay. The fence is no longer renewed, so it ends the server.
+  // A server that still runs may take writes, so the lock and the fence stay. The fence's deadline is no longer extended, so it kills the server.
   if (server === 'stop' && !(await stopWithoutFiles(c))) return false
   if (server === 'stop' || releasesLock) {
     if ((await c.fence.endLostServer?.()) === false) return false
@@ -127,8 +127,8 @@ async function lookPastMarker(c: DiskScope): Promise<Disk | null> {
 }
 
 /**
- * Finds what could replace unfinished data. A leader key alone proves no source: it outlives its host, and it may belong to an empty
- * cluster that was created meanwhile.
+ * Finds what could replace unfinished data. A leader key alone does not show that there is a source for a copy: the key can outlive its host, and it
+ * may belong to an empty cluster that was created meanwhile.
  */
 async function findReplacements(c: DiskScope): Promise<Replacements> {
   const { view, settings, signal } = c
@@ -146,7 +146,10 @@ async function findReplacements(c: DiskScope): Promise<Replacements> {
   return !wouldBootstrap && hasBackup ? 'backup' : 'none'
 }
 
-/** If the DCS was wiped while all servers were standbys, a failover request says which member's data the cluster continues with. */
+/**
+ * Whether the server is a running standby that this agent has not managed yet. That is false for the candidate of a manual failover: if the DCS was
+ * wiped while all servers were standbys, such a request says which member's data the cluster continues with.
+ */
 async function runsAsUnknownStandby(c: StandbyScope): Promise<boolean> {
   const request = requestInForce(c)
   const isOrderedToLead = request?.leader === null && request.candidate === c.name
@@ -154,8 +157,8 @@ async function runsAsUnknownStandby(c: StandbyScope): Promise<boolean> {
 }
 
 /**
- * Makes these data the cluster's database, which also ends another member's bootstrap. The DCS records about other data are removed before
- * `initialize` is written, so that an interrupted attempt is repeated.
+ * Writes this member's system identifier to `initialize`, which also ends another member's bootstrap. After a major upgrade, the old database's
+ * positions and timelines are removed from the DCS first, so that the next cycle repeats their removal if it is interrupted.
  * @returns false: this member must not go on in this cycle
  */
 async function register(c: RegisterScope, system: string): Promise<boolean> {

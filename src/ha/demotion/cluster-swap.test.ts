@@ -24,7 +24,7 @@ async function published(s: Scene): Promise<readonly unknown[]> {
   return sections
 }
 
-test('the primary of a swap publishes its shutdown checkpoint, and keeps the lock although a replica has all WAL', async () => {
+test('a primary that is demoted by a swap publishes its shutdown checkpoint, and keeps the lock although a replica has all WAL', async () => {
   const s = new Scene()
     .primary()
     .config(DEMOTED)
@@ -33,11 +33,11 @@ test('the primary of a swap publishes its shutdown checkpoint, and keeps the loc
   assert.ok(!s.did('release'))
 })
 
-test('a primary without the lock publishes no shutdown checkpoint', async () => {
+test('in a swap, a primary that does not hold the lock publishes no shutdown checkpoint', async () => {
   assert.deepEqual(await published(new Scene().primary().config(DEMOTED).leader('b')), [])
 })
 
-test('a server of the demoted cluster is not started as a primary', async () => {
+test('a stopped primary of the cluster that a swap has demoted is started as the standby leader, not as a primary', async () => {
   const s = new Scene().primary().config(DEMOTED)
   s.server.alive = false
   s.server.clusterState = 'shut down'
@@ -46,7 +46,7 @@ test('a server of the demoted cluster is not started as a primary', async () => 
   assert.equal(await permissionToLaunch(s.ha), null)
 })
 
-test('the lock holder of the promoted cluster is promoted only once its WAL includes the shutdown checkpoint of the demoted cluster', async () => {
+test('in a swap, the lock holder of the new primary cluster is promoted only once its WAL includes the shutdown checkpoint of the demoted cluster', async () => {
   const ruleAt = async (position: number): Promise<string> => {
     const cluster_swap = { id: '1', role: 'target', phase: 'promoted', peer: 'east', shutdown_lsn: 1000, timeline: 1 }
     const s = new Scene().config({ cluster_swap }).leader(null)

@@ -27,14 +27,22 @@ const PLANS: readonly (readonly [string, DemotionFacts, string])[] = [
   ['a step-down', { mode: 'immediate', settings }, 'immediate|false|7000|nothing||release|unless past the fork'],
   ['a lost lock', { mode: 'immediate-nolock', settings }, 'immediate|false|7000|nothing||leave|unless past the fork'],
   ['a DCS outage', { mode: 'offline', settings }, 'fast|false|7000|nothing||leave|without upstream'],
-  ['a cluster', cluster(standby, false), 'fast|false||release lock|checkpoint|keep|after divergence check'],
-  ['an archiving cluster', cluster(standby, true), 'fast|false||nothing|checkpoint|keep|after divergence check'],
+  ['demote-cluster', cluster(standby, false), 'fast|false||release lock|checkpoint|keep|after divergence check'],
+  [
+    'demote-cluster with an archive',
+    cluster(standby, true),
+    'fast|false||nothing|checkpoint|keep|after divergence check',
+  ],
   ['a swap', cluster(swapping, false), 'fast|true||publish for swap|checkpoint|keep|after divergence check'],
-  ['an archiving swap', cluster(swapping, true), 'fast|true||publish for swap|checkpoint|keep|after divergence check'],
+  [
+    'a swap with an archive',
+    cluster(swapping, true),
+    'fast|true||publish for swap|checkpoint|keep|after divergence check',
+  ],
 ]
 
 for (const [name, facts, expected] of PLANS) {
-  test(`the demotion plan for ${name}`, () => {
+  test(`the demotion plan for ${name} stops the server, handles the lock and restarts the server as the table PLANS lists`, () => {
     const { stop, atCheckpoint, lastPosition, lock, restart, holdsClients, isLongAction } = demotionPlan(facts)
     assert.equal(
       [stop.mode, stop.checkpoint, stop.limitMs, atCheckpoint, lastPosition, lock, restart].join('|'),

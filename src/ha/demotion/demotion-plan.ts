@@ -21,7 +21,9 @@ export type DemotionFacts =
 export interface DemotionPlan {
   readonly mode: DemotionFacts['mode']
   readonly stop: Pick<StopRequest, 'mode' | 'checkpoint' | 'limitMs' | 'stallLimitMs'>
-  /** Routers hold their clients during the stop. The other demotions are urgent, or leave no primary that the clients could wait for. */
+  /**
+   * Whether routers hold their clients during the stop, as in a switchover or a swap. Other demotions are urgent, or leave no primary to wait for.
+   */
   readonly holdsClients: boolean
   /** What happens once the shutdown checkpoint is written, while the postmaster may still be archiving. */
   readonly atCheckpoint: 'release lock' | 'publish for swap' | 'nothing'

@@ -45,7 +45,7 @@ const CASES: readonly (readonly [DemotionPlan['mode'], calls: readonly string[]]
 ]
 
 for (const [mode, calls] of CASES) {
-  test(`a demotion in mode ${mode} stops the server, settles the lock and restarts the server as planned`, async () => {
+  test(`a demotion in mode ${mode} makes that mode's calls in order, ends the lease, and is followed by a rewind if the server has diverged`, async () => {
     const s = await demoted(mode)
     assert.deepEqual(
       s.calls.filter((call) => !/^(renew|names|legacy)/.test(call)),
@@ -59,7 +59,7 @@ for (const [mode, calls] of CASES) {
   })
 }
 
-test('demote-cluster keeps the lock if no other member has all WAL, and comes back as the standby leader', async () => {
+test('in demote-cluster the primary keeps the lock if no other member has all WAL, and restarts as the standby leader', async () => {
   const s = await demoted('demote-cluster', (scene) => {
     scene.config({ standby_cluster: { host: 'far' } }).peer('b', { lsn: lsn(900) })
   })
@@ -71,7 +71,7 @@ test('demote-cluster keeps the lock if no other member has all WAL, and comes ba
   assert.ok(s.ha.memory.lease.until > s.nowMs)
 })
 
-test('demote-cluster without an archive releases the lock for a replica that has all WAL, before its server has exited', async () => {
+test('in demote-cluster without an archive, the primary releases the lock before its server has exited if a replica has all WAL', async () => {
   const s = await demoted('demote-cluster', (scene) => {
     scene.config({ standby_cluster: { host: 'far' } }).peer('b', { lsn: lsn(1120) })
     Object.assign(scene.ha.lifecycle, {
@@ -97,7 +97,7 @@ test('demote-cluster without an archive releases the lock for a replica that has
   assert.ok(s.ha.memory.lease.until <= s.nowMs)
 })
 
-/** A primary that finds itself in a standby cluster. */
+/** Runs the cycle in which a primary first sees `standby_cluster` in the configuration. */
 async function toStandbyCluster(scene: (s: Scene) => void = () => {}): Promise<Scene> {
   const s = new Scene().primary().config({ standby_cluster: { host: 'far' }, primary_stop_timeout: 5 })
   scene(s)
@@ -106,7 +106,7 @@ async function toStandbyCluster(scene: (s: Scene) => void = () => {}): Promise<S
   return s
 }
 
-test('demote-cluster archives the segment of its last checkpoint, however long the stop takes', async () => {
+test('demote-cluster stops the primary without a time limit, and then archives the segment with the shutdown checkpoint if archiving is on', async () => {
   const limits: unknown[] = []
   const s = await toStandbyCluster((scene) => {
     Object.assign(scene.ha.recovery, { isArchiving: async () => true })
@@ -129,7 +129,7 @@ test('demote-cluster archives the segment of its last checkpoint, however long t
   assert.ok(!without.did('archive'))
 })
 
-test('a graceful demotion whose history has diverged leaves the server stopped for the rewind', async () => {
+test('after a switchover, an old primary whose history has diverged stays stopped and is rewound', async () => {
   const s = new Scene()
     .primary()
     .request({ leader: 'a', member: 'b' })
@@ -161,7 +161,7 @@ async function deposed(fork: number | null, scene: (s: Scene) => void = () => {}
   return s
 }
 
-test('a deposed primary whose WAL goes past the fork is rewound without a start, also if a pause begins', async () => {
+test("a deposed primary whose WAL goes past the new leader's timeline fork is rewound without being started first, even if a pause begins", async () => {
   for (const pause of [false, true]) {
     const s = await deposed(900)
     assert.ok(s.did('stop immediate') && !s.did('start following'), s.calls.join(', '))
@@ -172,7 +172,7 @@ test('a deposed primary whose WAL goes past the fork is rewound without a start,
   }
 })
 
-test('a deposed primary that is not known to have diverged starts at once, and waits for no answer of the leader', async () => {
+test("a deposed primary that is not known to have diverged starts as a replica at once, without waiting for the leader's timeline history", async () => {
   const cases: Record<string, Parameters<typeof deposed>> = {
     'its WAL ends at the fork': [1000],
     'its timeline has not ended': [null],
@@ -188,7 +188,7 @@ test('a deposed primary that is not known to have diverged starts at once, and w
   }
 })
 
-test('a switchover that waits for the mutex to release the lock ends when a cycle without the DCS cancels it', async () => {
+test("a cycle that has lost the DCS cancels a switchover without a deadlock, although the switchover waits for the cycle's mutex to release the lock", async () => {
   const s = new Scene()
     .primary()
     .config({ failsafe_mode: true })
@@ -228,7 +228,7 @@ test('a switchover that waits for the mutex to release the lock ends when a cycl
   assert.equal(s.ha.actions.running, null)
 })
 
-test('a server that cannot be stopped keeps its lock, its fence and its role', async () => {
+test('a primary that cannot be stopped for a switchover keeps its lock, its fence and its role', async () => {
   const s = await demoted('graceful', (scene) => {
     Object.assign(scene.ha.lifecycle, { stop: async () => 'failed' })
   })
@@ -237,7 +237,7 @@ test('a server that cannot be stopped keeps its lock, its fence and its role', a
   assert.equal(s.server.role, 'primary')
 })
 
-test('the lock is released before the server has exited, once a successor has all WAL up to its last record', async () => {
+test('in a switchover the lock is released before the server has exited, as soon as a successor has received the shutdown checkpoint', async () => {
   const order: string[] = []
   const at = (checkpoint: number) => ({ checkpoint: lsn(checkpoint), previous: lsn(checkpoint - 24) })
   const s = await demoted('graceful', (scene) => {
@@ -259,7 +259,7 @@ test('the lock is released before the server has exited, once a successor has al
   assert.equal(s.calls.filter((call) => call === 'release').length, 1)
 })
 
-test('an agent that exits releases its lock, except in a pause, in which it leaves everything as it is', async () => {
+test('the agent of a primary stops the server and releases the lock when it exits, but does neither in a pause', async () => {
   const never = new AbortController().signal
   const s = new Scene().primary()
   await s.cycle()
@@ -288,7 +288,7 @@ test('in failsafe mode the agent of a stopped leader stays up to answer the othe
   assert.equal(await stayedMs(new Scene().primary()), 0)
 })
 
-test('a leader whose agent exits in failsafe mode releases the replicas from their consent, if its server has stopped', async () => {
+test("a leader whose agent exits in failsafe mode publishes that the replicas' failsafe consent has ended, but only if its server has stopped", async () => {
   for (const outcome of ['stopped', 'failed']) {
     const s = new Scene().primary().config({ failsafe_mode: true })
     await s.cycle()
@@ -299,7 +299,7 @@ test('a leader whose agent exits in failsafe mode releases the replicas from the
   }
 })
 
-test('a server that does not stop keeps its leader key', async () => {
+test('an agent that exits does not release the leader key if its server cannot be stopped', async () => {
   const s = new Scene().primary()
   await s.cycle()
   Object.assign(s.ha.lifecycle, { stop: async () => 'failed' })
@@ -312,7 +312,7 @@ test('a server that does not stop keeps its leader key', async () => {
   )
 })
 
-test('an agent that exits without a running server disables the watchdog and publishes its member key', async () => {
+test('an agent that exits after its server has crashed disables the watchdog, releases the lock, and removes the WAL position from its member key', async () => {
   const s = new Scene().primary()
   await s.cycle()
   Object.assign(s.server, { alive: false, state: 'crashed' })

@@ -27,8 +27,8 @@ const SUCCESSION_MS = 2000
 export interface DemotionTerms {
   readonly limits?: Pick<StopRequest, 'stallLimitMs' | 'checkpointLimitMs' | 'seemsHung'>
   /**
-   * If set, no commit may be lost. If that is not certain after the stop, this member keeps the lock and this function is called with the
-   * reason.
+   * If this function is given, the demotion must lose no commit. If that is not certain after the stop, this member keeps the lock and calls the
+   * function with the reason.
    */
   readonly resume?: (because: string) => Promise<void>
 }
@@ -101,7 +101,8 @@ async function stopPrimary(
   const request: StopRequest = {
     ...plan.stop,
     untilFenced: true,
-    // In a swap the other site takes writes as soon as it has the shutdown checkpoint, so the archiver may take its time.
+    // The archiver gets little time only in a switchover that has not released the lock. In a swap the other site takes writes as soon as it has the
+    // shutdown checkpoint, so the archiver may take its time.
     blocksWrites: () => plan.mode === 'graceful' && !demotion.isReleased,
     ...limits,
     onSafePoint: () => fence.disable(),

@@ -40,7 +40,7 @@ const CASES: readonly (readonly [
     (s) => Object.assign(s, { held: BUSY, openTransactions: [OLD] }),
     null,
   ],
-  ['a gentle switchover, and the routers hold all clients', { gentle: true }, {}, () => {}, null],
+  ['a gentle switchover in which the routers hold all clients', { gentle: true }, {}, () => {}, null],
   [
     'a gentle switchover, with a long transaction open',
     { gentle: true },
@@ -49,29 +49,29 @@ const CASES: readonly (readonly [
     /process 7 of shop with psql \(idle in transaction, 9 s\)/,
   ],
   [
-    'a gentle switchover, and transactions at the poolers do not end',
+    'a gentle switchover in which transactions at the poolers do not end',
     { gentle: true },
     {},
     (s) => Object.assign(s, { held: BUSY }),
     /2 transactions have not ended at the poolers/,
   ],
-  ['the required router holds its clients', {}, REQUIRED, () => {}, null],
+  ['a switchover in which the required router holds its clients', {}, REQUIRED, () => {}, null],
   [
-    'the required router holds its clients, but some transactions do not end',
+    'a switchover in which the required router holds its clients, but some transactions do not end',
     {},
     REQUIRED,
     (s) => Object.assign(s, { held: BUSY }),
     null,
   ],
   [
-    'the required router cannot hold its clients',
+    'a switchover in which the required router cannot hold its clients',
     {},
     REQUIRED,
     (s) => Object.assign(s, { held: DOWN }),
     /clients do not wait at app1/,
   ],
   [
-    'a required router is absent',
+    'a switchover while a required router is absent',
     {},
     { routing: { required: ['app1', 'app2'] } },
     () => {},
@@ -80,7 +80,7 @@ const CASES: readonly (readonly [
 ]
 
 for (const [title, request, config, scene, refusal] of CASES)
-  test(`${title}: ${refusal ? 'the primary stays, and clients go on' : 'the primary is stopped'}`, async () => {
+  test(`${title}: ${refusal ? 'the switchover is refused, and no client stays held' : 'the primary is stopped'}`, async () => {
     const s = await asked(request, config, scene)
     assert.equal(s.did('stop fast'), refusal === null)
     assert.equal(s.did('failover'), refusal !== null, 'the request is taken back')

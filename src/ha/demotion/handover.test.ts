@@ -36,14 +36,14 @@ const WAYS: Readonly<Record<string, readonly [JsonObject, ((s: Scene) => unknown
 }
 
 for (const [way, [request, change]] of Object.entries(WAYS)) {
-  test(`a switchover ${way} releases the lock only for a member with the shutdown checkpoint`, async () => {
+  test(`a switchover ${way} releases the lock only once another member has received the shutdown checkpoint`, async () => {
     assert.deepEqual(steps(await asked(request, 900, change)), ['failover'])
     assert.deepEqual(steps(await asked(request, 1000, change)), RESUMED)
     assert.deepEqual(steps(await asked(request, ALL, change)), ['release', 'stop fast'])
   })
 }
 
-test('the primary resumes when the candidate dies during the stop', async () => {
+test('in a switchover the old primary starts again as the primary if the candidate dies during the stop', async () => {
   const s = await asked(SWITCHOVER, ALL, (scene) =>
     Object.assign(scene.coordinator, { hold: async () => scene.peers.clear() }),
   )
@@ -51,12 +51,12 @@ test('the primary resumes when the candidate dies during the stop', async () => 
   assert.ok(s.said('(b: unreachable)'))
 })
 
-test('the primary resumes when its last position cannot be written to the DCS', async () => {
+test('in a switchover the old primary starts again as the primary if its last WAL position cannot be written to the DCS', async () => {
   const writeStatus = async (): Promise<object> => ({ kind: 'unknown', reason: 'no answer' })
   assert.deepEqual(steps(await asked(SWITCHOVER, ALL, (s) => Object.assign(s.ha.dcs, { writeStatus }))), RESUMED)
 })
 
-test('without readable WAL the control file decides whether the shutdown was clean', async () => {
+test("if the old primary's WAL cannot be read in a switchover, the lock is released only if pg_control shows a clean shutdown", async () => {
   const ending = (state: string) => (s: Scene) => {
     Object.assign(s.ha.dataDirectory, { shutdownPositions: async () => null })
     const stop = async (): Promise<string> => {
@@ -74,7 +74,7 @@ test('a manual failover waits neither for a lagging candidate nor for a required
   assert.deepEqual(steps(s), ['stop fast', 'release'])
 })
 
-test('a replica that lacks WAL of a clean shutdown takes the lock on a manual failover only', async () => {
+test("a replica that lacks WAL up to the old primary's clean shutdown takes the lock only as the candidate of a manual failover", async () => {
   const takesLock = async (request: JsonObject, config: JsonObject = {}): Promise<boolean> => {
     const s = new Scene().leader(null).config(config).request(request)
     s.keys.set('status', printJson({ optime: 1008, shutdown_lsn: 1008 }))

@@ -7,7 +7,7 @@ import { Scene } from '../testing/scene.ts'
 
 const RECORD = { lsn: 900, timeline: 1, database: 'd', plugin: 'p' }
 
-/** Leader `a` has the slot `cdc`. @param members what their keys say of logical slots */
+/** Asks leader `a`, which has the logical slot `cdc`, for a switchover. @param members what each member's key says about its logical slots */
 async function asked(request: JsonObject, members: JsonObject, record: JsonObject = RECORD): Promise<Scene> {
   const s = new Scene().primary().request({ leader: 'a', ...request })
   s.keys.set('status', printJson({ optime: 1000, logical_slots: { cdc: record } }))
@@ -20,21 +20,21 @@ async function asked(request: JsonObject, members: JsonObject, record: JsonObjec
 
 const stops = (s: Scene): boolean => s.calls.includes('stop fast')
 
-test('a switchover to a member whose slot is missing or unverified is refused before anything stops', async () => {
+test('a switchover to a member whose copy of a logical slot is missing or unverified is refused before the primary stops', async () => {
   const missing = await asked({ member: 'b' }, { b: {} })
   assert.ok(!stops(missing) && missing.said('b lacks logical slot cdc; try again later, or use --allow-slot-loss'))
   const unverified = await asked({ member: 'b' }, { b: { cdc: 'unverified' } })
   assert.ok(!stops(unverified) && unverified.said('b has not yet verified its copy of logical slot cdc'))
 })
 
-test('a switchover goes ahead if the candidate has the slot or runs Patroni, the request overrides the check, or the slot has a gap already', async () => {
+test('a switchover goes ahead if the candidate has the logical slot or runs Patroni, the request allows slot loss, or the slot has a gap already', async () => {
   assert.ok(stops(await asked({ member: 'b' }, { b: { cdc: 'ready' } })))
   assert.ok(stops(await asked({ member: 'b', allow_slot_loss: true }, { b: {} })))
   assert.ok(stops(await asked({ member: 'b' }, { b: null })))
   assert.ok(stops(await asked({ member: 'b' }, { b: {} }, { ...RECORD, gap: 'lost' })))
 })
 
-test('a switchover without a candidate is given one that has the slot', async () => {
+test('for a switchover without a candidate, the leader chooses a member that has the logical slot', async () => {
   const s = await asked({}, { b: {}, c: { cdc: 'ready' } })
   assert.ok(!stops(s) && s.said('choosing c, which has the logical slots'))
 })

@@ -20,7 +20,7 @@ test('clients are held while a primary is restarted in place, but not for the re
   }
 })
 
-test('the clients of a leader whose agent ends wait only if another member can take over, and not in pause', async () => {
+test('when an agent exits, the routers hold clients only if it is the leader, another member can take over, and the cluster is not paused', async () => {
   const cases: readonly (readonly [string, (s: Scene) => Scene, boolean])[] = [
     ['leader', (s) => s.primary(), true],
     ['replica', (s) => s.leader('b'), false],
@@ -35,7 +35,7 @@ test('the clients of a leader whose agent ends wait only if another member can t
   }
 })
 
-test('a leader whose agent exits ends its wait for the routers as soon as the DCS has ended its lock', async () => {
+test('a leader whose agent exits stops waiting for the routers to hold their clients as soon as it has lost its lock', async () => {
   const s = new Scene().primary()
   await s.cycle()
   const ended: boolean[] = []
@@ -53,7 +53,7 @@ test('a leader whose agent exits ends its wait for the routers as soon as the DC
   assert.ok(s.said('WARNING The lock was lost while clients were asked to wait'))
 })
 
-test('clients are not held for a successor if the initialize key has a foreign system identifier, because no member can lead', async () => {
+test('when an agent exits, clients are not held if the initialize key has a foreign system identifier, because no member could take over', async () => {
   const s = new Scene().primary()
   await s.cycle()
   s.keys.set('initialize', '7999999999999999999')
@@ -89,7 +89,7 @@ test('the Citus coordinator holds its queries before a worker stops, and is told
   assert.deepEqual(order(promoted), ['announce the promotion', 'promote'])
 })
 
-test('a worker without a replica has the coordinator hold its queries when its agent exits, but asks no pooler to hold clients', async () => {
+test('when the agent of a Citus worker without a running replica exits, the coordinator holds its queries, but no pooler holds clients', async () => {
   const s = worker(new Scene().primary().member('b', { state: 'stopped' }).member('c', { state: 'stopped' }))
   await s.cycle()
   await letClientsWaitForShutdown(s.ha, NEVER)

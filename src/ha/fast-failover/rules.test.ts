@@ -30,7 +30,7 @@ const granted = (result: Vote | string): Vote => (typeof result === 'string' ? a
 const refusal = (result: object | string): string => (typeof result === 'string' ? result : 'granted')
 const ARMED = granted(judgeRequest(newVote(ticket, 'a', 1500, at(0)), beat(2), at(1000)))
 
-test('a voter consents a whole timeout after the last heartbeat arrived, and then grants the primary nothing', () => {
+test("a voter consents to deleting the leader key only a full timeout after the last heartbeat, and then refuses the primary's heartbeats and its release", () => {
   assert.match(refusal(judgeRequest(ARMED, { kind: 'consent', ticket }, at(2499))), /still hears the primary/)
   assert.match(refusal(judgeRequest(ARMED, { kind: 'revoked', ticket }, at(2500))), /has not consented/)
   const consented = granted(judgeRequest(ARMED, { kind: 'consent', ticket }, at(2500)))
@@ -38,7 +38,7 @@ test('a voter consents a whole timeout after the last heartbeat arrived, and the
     assert.match(refusal(judgeRequest(consented, request, at(2501))), /has consented/)
 })
 
-test('a heartbeat may name a shorter timeout, which shortens neither an earlier promise nor the promise for the first heartbeat', () => {
+test('a heartbeat with a shorter timeout does not shorten the time that a voter has already promised to wait, and the first heartbeat gets the full timeout', () => {
   const short = (sequence: number): Heartbeat => ({ ...beat(sequence), timeout_ms: 500 })
   const soon = granted(judgeRequest(ARMED, short(3), at(1100)))
   const late = granted(judgeRequest(soon, short(4), at(2400)))
@@ -50,7 +50,7 @@ test('a heartbeat may name a shorter timeout, which shortens neither an earlier 
   )
 })
 
-test('a voter that has missed a heartbeat with a long timeout extends the lease only by the short timeout that it acknowledged', () => {
+test('if voters have acknowledged heartbeats with different timeouts, the peer lease grows only by the shorter one, until enough voters acknowledge the longer', () => {
   const voters = ['b', 'c', 'd', 'e'].map((name) => ({ ...VOTER, name }))
   const heard = new Acknowledgements(voters, { sentAt: at(0), timeoutMs: 1500 }, () => {})
   const note = (name: string, sentAt: number, timeoutMs: number): number | null =>
@@ -60,25 +60,25 @@ test('a voter that has missed a heartbeat with a long timeout extends the lease 
   assert.deepEqual([note('b', 300, 1500), note('c', 300, 1500)], [700, 1550])
 })
 
-test('a voter that has released the primary says so again, and never consents', () => {
+test('a voter that has released the primary from the peer lease grants a repeated release, and never consents to deleting the leader key', () => {
   const released = granted(judgeRequest(ARMED, { kind: 'release', ticket }, at(1100)))
   assert.deepEqual(judgeRequest(released, { kind: 'release', ticket }, at(1200)), released)
   assert.match(refusal(judgeRequest(released, { kind: 'consent', ticket }, at(9000))), /has released/)
 })
 
-test('every set of voters that can renew or release the lease overlaps every set that can revoke it', () => {
+test('every set of voters that can renew or release the peer lease overlaps every set that can revoke it', () => {
   const quorums = [1, 2, 3, 4, 5, 6].map((voters) => Object.values(leaseQuorums(voters)).join(' '))
   assert.deepEqual(quorums, ['1 1', '1 2', '2 2', '2 3', '3 3', '3 4'])
   assert.equal(leaseQuorums(0).acknowledgements, 1, 'an inherited epoch is not released by no voter')
 })
 
-test('a repeated heartbeat, one of an earlier epoch and one from before a restart are refused', () => {
+test('a voter refuses a repeated heartbeat, a heartbeat of an earlier epoch, and one whose ticket is from before the voter restarted', () => {
   assert.match(refusal(judgeRequest(ARMED, beat(2), at(1100))), /newer heartbeat/)
   assert.match(refusal(judgeRequest(ARMED, { ...beat(3), ticket: 'old' }, at(1100))), /earlier epoch/)
   assert.match(refusal(judgeRequest(null, beat(3), at(1100))), /before this agent started/)
 })
 
-test('a revocation proves only that the revoked leader is fenced, and only for one leader race', () => {
+test('a revoked peer lease marks only its own leader as fenced, only for the versions of the leader key that the voter knew, and only for a short time', () => {
   const key = (name: string, seen: string): LeaderKey => ({ name, version: version(seen), session: null })
   const revocation = revocationOf(ARMED, key('a', '6'), at(0))
   const fenced = [key('a', '6'), key('a', '7'), key('a', '9'), key('c', '7')].map((one) =>
@@ -88,7 +88,7 @@ test('a revocation proves only that the revoked leader is fenced, and only for o
   assert.equal(fencedLeader(revocation, key('a', '7'), at(3000)), null)
 })
 
-test('each obstacle to arming is named, with its remedy', () => {
+test('each reason why fast failover cannot be armed gets its own message, some with a remedy', () => {
   const member = (name: string, data: JsonObject): Member =>
     parseMember(name, JSON.stringify({ state: 'running', ...data }), version('1'), null)
   const set = (more: JsonObject): Pick<ArmingFacts, 'settings'> => ({
@@ -122,14 +122,14 @@ test('each obstacle to arming is named, with its remedy', () => {
   for (const [changes, reason] of cases) assert.match(armingObstacle({ ...facts, ...changes }) ?? '', reason)
 })
 
-test('an unusable timeout leaves the default in force', () => {
+test('a fast_failover_timeout that is out of range or no duration is replaced by the default of 1.5 s', () => {
   const timeouts = [2, '2500ms', 0.2, 11, 'soon'].map((one) =>
     peerLeaseMs({ fast_failover: true, fast_failover_timeout: one }),
   )
   assert.deepEqual(timeouts, [2000, 2500, 1500, 1500, 1500])
 })
 
-test('a timeout below 1 s counts only in the synchronous modes', () => {
+test('a fast_failover_timeout from 0.5 s to below 1 s takes effect only in the synchronous modes', () => {
   const inForce = (mode: boolean | string): readonly (number | null)[] =>
     [0.4, 0.5, 0.99, 1].map((one) =>
       peerLeaseMs({ fast_failover: true, fast_failover_timeout: one, synchronous_mode: mode }),
@@ -138,7 +138,7 @@ test('a timeout below 1 s counts only in the synchronous modes', () => {
   for (const mode of [true, 'quorum']) assert.deepEqual(inForce(mode), [1500, 500, 990, 1000])
 })
 
-test('a voter that answers late prevents the change from the default to a shorter timeout, but does not end a shorter one that is in force', () => {
+test('a voter that answers slowly prevents the change from the default timeout to a shorter one, but does not undo that change once it is made', () => {
   const evidence = new Evidence()
   evidence.guard = 1
   const doubt = (namedMs: number, silentMs: number): string | null =>
@@ -147,7 +147,7 @@ test('a voter that answers late prevents the change from the default to a shorte
   assert.deepEqual([doubt(1500, 100), doubt(500, 200)], [null, null])
 })
 
-test('a malformed message is refused with the name of its field', () => {
+test('a malformed peer lease request is refused with the name of the wrong field', () => {
   for (const good of [beat(1), { ...beat(1), timeout_ms: 500 }]) assert.deepEqual(parsePeerLeaseRequest(good), good)
   const cases: readonly (readonly [JsonObject, string])[] = [
     [{}, 'kind'],
@@ -163,7 +163,7 @@ test('a malformed message is refused with the name of its field', () => {
     assert.match(refusal(parsePeerLeaseRequest(body)), new RegExp(`^${field}: .*expected: `))
 })
 
-test('a connected Raft voter that no member key names is asked as a witness, unless a replica is of an earlier release', () => {
+test('a connected Raft voter that belongs to no member is enrolled as a witness, unless a replica is too old to publish its Raft address', () => {
   const replica = (data: object): Member => parseMember('b', JSON.stringify(data), version('1'), null)
   const seat = (address: string, isVoter = true, isConnected = true) => ({ address, isVoter, isConnected })
   const members = [seat('a:1'), seat('b:1'), seat('w:1'), seat('learner:1', false), seat('gone:1', true, false)]
@@ -174,7 +174,7 @@ test('a connected Raft voter that no member key names is asked as a witness, unl
   assert.deepEqual(urls({ raft_addr: 'b:1' }, null), ['http://b'])
 })
 
-test('a witness keeps the vote that gets heartbeats, however many enrollments follow that never arm', () => {
+test('a witness still accepts the heartbeats of the armed epoch after many further enrollments that were never armed', () => {
   let tickets = 0
   const witness = new WitnessVoter({ now: () => at(0) }, () => (tickets++ === 0 ? ticket : `other ${tickets}`))
   const enroll = { kind: 'enroll', leader: 'a', timeout_ms: 1500 } as const
@@ -185,7 +185,7 @@ test('a witness keeps the vote that gets heartbeats, however many enrollments fo
   assert.equal(witness.receive({ kind: 'release', ticket: 'other 2' }).kind, 'refused')
 })
 
-test('a slow first enrollment is repeated once, unless the voter is known to be slow', async () => {
+test('a slow enrollment of a voter is repeated once, but not if the voter is already known to be slow, and a voter that stays slow is left out', async () => {
   const evidence = new Evidence()
   let now = 0
   const enrolled = async (...roundTripsMs: number[]) => {

@@ -48,7 +48,7 @@ const ASYNCHRONOUS: readonly (readonly [
 ])[] = [
   ['no other member answers', [gone('a'), gone('c')], {}, true],
   ['all other members are behind', [standby('c', 99)], {}, true],
-  ['another member has the same position and priority, so the lock decides', [standby('c', 100)], {}, true],
+  ['another member has the same position and priority', [standby('c', 100)], {}, true],
   ['another member is ahead', [standby('c', 101)], {}, false],
   [
     'another member has the same position and a higher priority',
@@ -82,7 +82,7 @@ const ASYNCHRONOUS: readonly (readonly [
 ]
 
 for (const [title, answers, own, won] of ASYNCHRONOUS) {
-  test(`${title}: ${won ? 'race' : 'stand back'}`, () => {
+  test(`this member ${won ? 'competes for the lock' : 'stands back'} if ${title}`, () => {
     assert.equal(compare({ ...OWN, ...own }, answers).won, won)
   })
 }
@@ -100,24 +100,24 @@ test('with synchronous replication a member wins although the former leader is a
 })
 
 const QUORUM: readonly (readonly [title: string, name: string, answers: readonly PeerStatus[], won: boolean])[] = [
-  ['b has one of the two votes that it needs', 'b', [gone('a'), standby('c', 100), gone('d')], false],
-  ['b has both votes that it needs', 'b', [gone('a'), standby('c', 100), standby('d', 90)], true],
+  ['it has only one of the two votes that it needs', 'b', [gone('a'), standby('c', 100), gone('d')], false],
+  ['it has both votes that it needs', 'b', [gone('a'), standby('c', 100), standby('d', 90)], true],
   [
-    'a member outside the sync key has two votes, and needs one more',
+    'it is outside the sync key, and has two of the three votes that it needs',
     'e',
     [standby('b', 100), standby('c', 100)],
     false,
   ],
   [
-    'a member outside the sync key has three votes',
+    'it is outside the sync key, and has all three votes that it needs',
     'e',
     [standby('b', 100), standby('c', 100), standby('d', 100)],
     true,
   ],
-  ['the leader of the sync key is back, and no other member answers', 'a', [gone('b'), gone('c')], true],
+  ['it is the leader of the sync key, even though no other member answers', 'a', [gone('b'), gone('c')], true],
 ]
 
-test('a member with more WAL on a timeline that has ended neither blocks the election nor gives a vote', () => {
+test('in quorum mode a member with more WAL on a timeline that has ended neither blocks the election nor gives a vote', () => {
   const sync = quorum('a', ['b', 'c'], 1)
   const own = { ...OWN, timeline: timeline(2), quorum: sync, syncLeader: 'a' }
   assert.equal(compare(own, [gone('a'), standby('c', 101)]).won, false)
@@ -126,7 +126,7 @@ test('a member with more WAL on a timeline that has ended neither blocks the ele
   assert.equal(compare({ ...own, quorum: quorum('a', [], 0) }, [standby('a', 101)]).won, false, 'an outsider')
 })
 
-test('a member with an unknown timeline and a member with a known one give each other no vote', () => {
+test('in quorum mode one member does not vote for another if the timeline of only one of the two is known', () => {
   const own = { ...OWN, quorum: quorum('a', ['b'], 0), name: 'c', syncLeader: 'a' }
   const silent = { ...standby('a', 90), timeline: null } as PeerStatus
   assert.equal(compare(own, [standby('a', 90)]).won, true)
@@ -136,7 +136,7 @@ test('a member with an unknown timeline and a member with a known one give each 
 })
 
 for (const [title, name, answers, won] of QUORUM) {
-  test(`with a sync key of leader a, voters b, c and d, and quorum 2: ${title}: ${won ? 'race' : 'stand back'}`, () => {
+  test(`with a sync key of leader a, voters b, c and d, and quorum 2, member ${name} ${won ? 'competes for the lock' : 'stands back'} if ${title}`, () => {
     const sync = quorum('a', ['b', 'c', 'd'], 2)
     assert.equal(compare({ ...OWN, name, quorum: sync, syncLeader: 'a' }, answers).won, won)
   })
@@ -168,7 +168,7 @@ test('the leader of the sync key does not stand back for a member on a timeline 
   assert.equal(wins(on(50, 10), { quorum: quorum('c', ['a', 'b'], 1), syncLeader: 'c' }), false, 'another was elected')
 })
 
-test('more WAL on an older timeline is a vote only when replay proves that the last election abandoned it', () => {
+test('a member with more WAL on an older timeline gives a vote only if its replay position shows that the last election abandoned that WAL', () => {
   const wins = (replayed: readonly [lsn: number, timeline: number] | null, reserved = 2): boolean => {
     const point = replayed && { replayed: { lsn: walEnd(replayed[0]), timeline: timeline(replayed[1]) } }
     const own = { ...OWN, timeline: timeline(2), reserved: timeline(reserved), quorum: quorum('c', ['a', 'b'], 1) }

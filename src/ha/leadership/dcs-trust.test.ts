@@ -5,7 +5,7 @@ import { viewFromKeys } from '../../cluster/keys/view.ts'
 import type { Instant } from '../../cluster/time.ts'
 import { type DcsTrust, NO_TRUST, trustAfterFailedRead, trustAfterRead } from './dcs-trust.ts'
 
-/** A read at `second` of a cluster led by `a`, whose position and key versions are `revision`. */
+/** Applies one read of the DCS at time `second`. The primary is `a`, and `revision` is both its WAL position and the version of every key. */
 function read(trust: DcsTrust, second: number, revision: number): DcsTrust {
   const texts = {
     leader: 'a',
@@ -21,21 +21,21 @@ function read(trust: DcsTrust, second: number, revision: number): DcsTrust {
 const FIRST = read(NO_TRUST, 0, 99)
 const CONFIRMED = read(FIRST, 2, 100)
 
-test('the DCS keys count as current once a primary publishes a higher position', () => {
+test('an agent trusts that the DCS was not restored from a snapshot once it sees a primary publish a higher WAL position', () => {
   assert.deepEqual([FIRST.isConfirmed, read(FIRST, 2, 99).isConfirmed, CONFIRMED.isConfirmed], [false, false, true])
 })
 
-test('the DCS keys count as current once an idle primary has kept the lock longer than a restored lease would last', () => {
+test('an agent trusts that the DCS was not restored from a snapshot once an idle primary has kept the lock for twice ttl', () => {
   const idle = [10, 20, 30, 40].reduce((trust, second) => read(trust, second, 99), FIRST)
   assert.deepEqual([idle.isConfirmed, read(idle, 50, 99).isConfirmed], [false, true])
 })
 
-test('a higher position after a failed read or a long gap does not confirm the keys, because it may come from a snapshot', () => {
+test('after a failed read or more than ttl without a read, an agent no longer trusts the DCS keys, even if they show a higher WAL position', () => {
   assert.equal(read(trustAfterFailedRead(CONFIRMED), 4, 101).isConfirmed, false)
   assert.equal(read(CONFIRMED, 30, 101).isConfirmed, false)
 })
 
-test('a rollback of the DCS is remembered until a primary works with the restored keys', () => {
+test('when the versions of the DCS keys go backwards, an agent distrusts the keys and remembers the highest version, until a primary publishes a higher position', () => {
   const restored = read(read(CONFIRMED, 4, 50), 6, 50)
   assert.deepEqual([restored.isConfirmed, restored.syncVersion], [false, '100'])
   const led = read(restored, 8, 51)

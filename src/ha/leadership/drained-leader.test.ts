@@ -1,6 +1,6 @@
 /*
- * In a Kubernetes drain the leader `b` hands over, and its pod may be evicted before a successor has the lock. The record of its clean
- * shutdown in the DCS does not prove that it is no primary now. Only its agent's answer does, so that agent stays up to give it.
+ * In a Kubernetes drain the leader `b` hands over, and its pod may be evicted before a successor has the lock. The record of its clean shutdown in
+ * the DCS does not prove that `b` is still stopped. Only an answer from its agent proves that, so the agent stays up to answer.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -65,16 +65,16 @@ async function obstacle(s: Scene): Promise<unknown> {
   return s.did('acquire') ? null : rule
 }
 
-/** What `status` shows while `b` is a primary again and cannot be reached. */
+/** For each way in which `b` may be an unreachable primary again: what the `status` key then shows beside the outdated record of its shutdown. */
 const OUTDATED_RECORDS: Readonly<Record<string, readonly [status: JsonObject, leader: JsonObject]>> = {
-  'it has become a primary again on its timeline, or the DCS was restored': [{}, {}],
+  'it has started again on its old timeline, or the DCS was restored': [{}, {}],
   'it has won the lock again, and lost the DCS during its promotion': [{ timeline: 2 }, {}],
   'it was started by hand in a pause': [{}, { pause: true }],
-  'an agent that leaves the record in place has started it': [{}, { version: '4.1.0' }],
+  'it was started by an agent, such as Patroni, that does not remove the record': [{}, { version: '4.1.0' }],
 }
 
 for (const [rule, before] of WAITS) {
-  test(`${rule}: an evicted leader is waited for until ttl is over`, async () => {
+  test(`${rule}: a member waits ttl for an evicted leader that does not answer, and then takes the lock`, async () => {
     const s = await before()
     const since = s.nowMs
     afterEviction(s).nowMs = since + TTL_MS - 2000
@@ -83,14 +83,14 @@ for (const [rule, before] of WAITS) {
     assert.equal(await obstacle(s), null)
   })
 
-  test(`${rule}: the wait ends when the agent of that leader says that its server is stopped`, async () => {
+  test(`${rule}: a member stops waiting for the old leader when that leader's agent says that its server is stopped`, async () => {
     const s = afterEviction(await before())
     s.peers.set('b', { kind: 'unreachable', name: 'b', stopped: true })
     assert.equal(await obstacle(s), null)
   })
 
   for (const [how, [status, leader]] of Object.entries(OUTDATED_RECORDS)) {
-    test(`${rule}: the record of a shutdown does not end the wait, because the leader may be a primary again if ${how}`, async () => {
+    test(`${rule}: a member waits for an evicted leader despite the record of its shutdown, because that leader may be a primary again if ${how}`, async () => {
       assert.equal(await obstacle(afterEviction(await before(), status, leader)), rule)
     })
   }
@@ -105,7 +105,7 @@ async function afterSwitchover(s: Scene): Promise<Scene> {
   return s
 }
 
-test('a primary whose write of its shutdown record got no answer starts again and leads by failsafe consent, although the DCS has that record', async () => {
+test('if the write of its shutdown record gets no answer in a switchover, a primary starts again and goes on in failsafe mode, although the DCS has stored that record', async () => {
   const s = inFailsafeMode()
   let stored: Status | undefined
   s.ha.dcs.writeStatus = async (status) => {
@@ -120,7 +120,7 @@ test('a primary whose write of its shutdown record got no answer starts again an
 })
 
 /**
- * Ends the agent. The member `b` takes the lock before the given read of the DCS.
+ * Shuts the agent down. The member `b` takes the lock just before the agent's DCS read number `takenBefore`.
  * @returns how often the agent has read the DCS after it stopped its server
  */
 async function readsAtExit(s: Scene, takenBefore: number): Promise<number> {
@@ -136,14 +136,14 @@ async function readsAtExit(s: Scene, takenBefore: number): Promise<number> {
   return reads
 }
 
-test('the agent of a leader that has handed over stays until a successor has the lock', async () => {
+test("after a switchover, the old leader's agent delays its exit until a successor has the lock", async () => {
   const s = await afterSwitchover(inFailsafeMode())
   assert.equal(s.keys.has('leader'), false)
   assert.equal(successorsMayAsk(s.ha), true)
   assert.equal(await readsAtExit(s, 3), 3)
 })
 
-test('the agent of a leader that has handed over waits at most 5 s for a successor', async () => {
+test("after a switchover, the old leader's agent delays its exit by at most 5 s", async () => {
   const s = await afterSwitchover(inFailsafeMode())
   const since = s.nowMs
   await readsAtExit(s, Infinity)
@@ -154,12 +154,12 @@ const REASONS_TO_LEAVE: Readonly<Record<string, (s: Scene) => unknown>> = {
   'it has seen a successor': (s) => s.leader('b').cycle(),
   'the cluster is paused': (s) => s.remembers('settings', { paused: true }),
   'failsafe mode is off': (s) => s.remembers('settings', { failsafeMode: false }),
-  'its answer would hide its consent to another primary': (s) =>
+  'it has given failsafe consent to another primary': (s) =>
     assert.equal(receiveFailsafe(s.ha, { name: 'b', ...urls('b') }).status, 200),
 }
 
 for (const [reason, change] of Object.entries(REASONS_TO_LEAVE)) {
-  test(`the agent of a leader that has handed over does not wait for a successor if ${reason}`, async () => {
+  test(`after a switchover, the old leader's agent exits without waiting for a successor if ${reason}`, async () => {
     const s = await afterSwitchover(inFailsafeMode())
     await change(s)
     assert.equal(successorsMayAsk(s.ha), false)

@@ -9,7 +9,7 @@ import { Scene } from '../testing/scene.ts'
 
 const url = (name: string): string => `http://${name}:8008/patroni`
 
-/** The lock is free, and the last failsafe record names these members. `b` and `c` are behind. */
+/** The lock is free, and the failsafe record names the members in `record`. `b` and `c` have less WAL than this member, `a`. */
 function scene(record: readonly string[], more: JsonObject = {}): Scene {
   const s = new Scene().config({ failsafe_mode: true, ...more }).leader(null)
   s.keys.set('failsafe', printJson(Object.fromEntries(record.map((name) => [name, url(name)]))))
@@ -28,33 +28,33 @@ const ANSWERS: readonly (readonly [title: string, answer: Partial<PeerStatus>, r
   ['says that its server is stopped', { kind: 'unreachable', stopped: true }, 'promote-by-acquiring'],
 ]
 for (const [title, answer, rule] of ANSWERS) {
-  test(`a member outside the failsafe record asks every member in it, and one of them ${title}`, async () => {
+  test(`a member outside the failsafe record takes the lock only if no member in that record can be a primary; here one of them ${title}`, async () => {
     const s = scene(['b', 'c'])
     s.peers.set('c', { ...s.peers.get('c'), ...answer } as PeerStatus)
     assert.equal((await s.cycle()).rule, rule)
   })
 }
 
-test('a member that the failsafe record names needs no answers from the others', async () => {
+test('a member that the failsafe record names takes the free lock even if no other member answers', async () => {
   const s = scene(['a', 'b', 'c'])
   s.peers.clear()
   assert.equal((await s.cycle()).rule, 'promote-by-acquiring')
 })
 
-test('the failsafe record bars no member from leading a standby cluster, because no member of it takes writes', async () => {
+test('in a standby cluster a member outside the failsafe record takes the free lock, because no member there can be a primary', async () => {
   const s = scene(['b'], { standby_cluster: { host: 'far' } })
   s.peers.clear()
   assert.equal((await s.cycle()).rule, 'standby-leader-by-acquiring')
 })
 
-test('a member does not yield to the priority of another member that may not lead because the failsafe record leaves it out', async () => {
+test('a member does not yield to a member with a higher priority that cannot take over because it is outside the failsafe record', async () => {
   const s = scene(['a', 'b']).peer('c', { tags: { failover_priority: 5 } })
   assert.equal((await s.cycle()).rule, 'follow-not-healthiest', 'b answers, so c takes over')
   s.peers.delete('b')
   assert.equal((await s.cycle()).rule, 'promote-by-acquiring')
 })
 
-test('a member streams the WAL of another member that is ahead, but may not lead because the failsafe record leaves it out', async () => {
+test('if the member with the most WAL cannot take over because it is outside the failsafe record, another member first streams that WAL from it', async () => {
   const upstreamWith = async (isRecordAnswering: boolean): Promise<string | null> => {
     const s = scene(['a', 'b']).peer('c', { lsn: lsn(900_000) })
     if (!isRecordAnswering) s.peers.delete('b')
@@ -65,7 +65,7 @@ test('a member streams the WAL of another member that is ahead, but may not lead
   assert.equal(await upstreamWith(false), 'c')
 })
 
-test('a manual failover that overrides the failsafe record logs which members may be a primary without the DCS', async () => {
+test('a manual failover to a member outside the failsafe record warns of each member in that record that does not answer, and so may be a primary', async () => {
   const warning = (who: string): string => `WARNING manual failover: ${who} does not answer and may be a primary`
   const s = scene(['b', 'c']).request({ member: 'a' })
   s.peers.delete('c')
@@ -77,7 +77,7 @@ test('a manual failover that overrides the failsafe record logs which members ma
   assert.ok(!named.said(warning('c')), 'it would have been asked for its consent')
 })
 
-test('a candidate that may not take over says so and withdraws the request, because the others wait for it', async () => {
+test('a switchover candidate that is outside the failsafe record or the sync key logs why it cannot take over, and clears the request so that others can', async () => {
   const leftOut = scene(['b', 'c']).request({ leader: 'b', member: 'a' })
   leftOut.peers.delete('c')
   const sync = scene(['a'], { synchronous_mode: true }).request({ leader: 'b', member: 'a' })
@@ -95,7 +95,7 @@ test('a candidate that may not take over says so and withdraws the request, beca
   }
 })
 
-test('an agent that has just started waits while another member has consented to a primary without the DCS', async () => {
+test('an agent that has just started does not take the free lock while another member has given failsafe consent to a primary', async () => {
   const s = scene(['a', 'b', 'c']).peer('b', { failsafeActive: true })
   s.remembers('failsafe', { agentStartedAt: s.nowMs as Instant })
   assert.equal((await s.cycle()).rule, 'follow-not-healthiest')
@@ -103,14 +103,14 @@ test('an agent that has just started waits while another member has consented to
   assert.equal((await s.cycle()).rule, 'promote-by-acquiring')
 })
 
-test('a server whose data are gone is reported as stopped', async () => {
+test('a server whose data directory has become inaccessible is reported as stopped', async () => {
   const s = new Scene().leader('b')
   Object.assign(s.server, { alive: false, directory: { kind: 'inaccessible', reason: 'no such disk' } })
   assert.equal((await s.cycle()).rule, 'directory-inaccessible')
   assert.equal(s.server.state, 'stopped')
 })
 
-test('members are asked at their new addresses after a clean shutdown of the primary, and otherwise at their addresses in the failsafe record', async () => {
+test('a newly started agent asks the other members at their new addresses if the primary was shut down cleanly, and otherwise at those in the failsafe record', async () => {
   const coldStart = async (status: JsonObject): Promise<string> => {
     const s = scene(['a', 'b', 'c'])
     s.remembers('failsafe', { agentStartedAt: s.nowMs as Instant })

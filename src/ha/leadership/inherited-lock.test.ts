@@ -6,7 +6,7 @@ import { Scene } from '../testing/scene.ts'
 
 const found = (): Scene => new Scene().leader('a')
 
-test('a lock under this name that this agent did not take itself is used for a promotion if no answer from another member speaks against it', async () => {
+test('a standby with an inherited lock, which has its name but was not taken by its agent, is promoted if no other member is a primary or ahead', async () => {
   const s = found().peer('b')
   assert.equal((await s.cycle()).rule, 'promote-with-lock')
 })
@@ -39,7 +39,7 @@ test('an inherited lock is given back where the DCS is older than the data', asy
   assert.ok(s.did('release') && !s.did('promote'))
 })
 
-test('a cloned member does not promote on the lock of the member that it was copied from', async () => {
+test('a cloned member is not promoted with the lock of the original member, which has the same name and is still a primary', async () => {
   const s = found().peer('a', { inRecovery: false })
   const original = { name: 'a', conn_url: 'postgres://original/', api_url: 'http://original:8008/patroni' }
   s.keys.set(

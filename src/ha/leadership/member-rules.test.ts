@@ -49,7 +49,7 @@ for (const [name, [against, fit]] of Object.entries(CASES)) {
   })
 }
 
-test('each rule that judges a single member has a test with its name', () => {
+test('the table CASES has an entry for each rule that judges a single member', () => {
   assert.deepEqual([...ABILITY_RULES, ...DATA_RULES].map(({ name }) => name).sort(), Object.keys(CASES).sort())
 })
 
@@ -66,19 +66,19 @@ function lagVerdict(config: JsonObject, sync: JsonObject, slots: JsonObject, at:
 const ON = { synchronous_mode: true }
 const ONLY_B = { sync_standby: 'b' }
 
-test('WAL that no synchronous standby has confirmed does not prevent a failover', () => {
+test('in synchronous mode, WAL that no synchronous standby has confirmed does not count toward maximum_lag_on_failover', () => {
   assert.equal(lagVerdict(ON, ONLY_B, { b: 500 }, 500), 'fit')
   assert.equal(lagVerdict(ON, ONLY_B, {}, 500), 'fit')
 })
 
-test('a standby that has lost more than the limit of what was confirmed is too far behind', () => {
+test('in the synchronous modes a standby is too far behind if it lacks more than maximum_lag_on_failover of the confirmed WAL', () => {
   assert.equal(lagVerdict(ON, ONLY_B, { b: 601 }, 500), 'too-far-behind')
   const anyTwo = (at: number): string =>
     lagVerdict({ synchronous_mode: 'quorum' }, { sync_standby: 'b,c,d', quorum: 1 }, { b: 5000, c: 3000, d: 1000 }, at)
   assert.deepEqual([anyTwo(2900), anyTwo(2899)], ['fit', 'too-far-behind'])
 })
 
-test('unconfirmed WAL counts as lag too without synchronous standbys, for a request, and with check_unconfirmed_lag', () => {
+test('unconfirmed WAL does count as lag if there is no synchronous standby, if the change of primary was requested, or with check_unconfirmed_lag', () => {
   assert.equal(lagVerdict({}, ONLY_B, { b: 500 }, 500), 'too-far-behind')
   assert.equal(lagVerdict(ON, { sync_standby: null }, { b: 500 }, 500), 'too-far-behind')
   assert.equal(lagVerdict(ON, ONLY_B, { b: 500 }, 500, true), 'too-far-behind')

@@ -16,7 +16,7 @@ function standby(name: string, lsn: number, changes: Partial<Reachable> = {}): R
   return { kind: 'reachable', name, lsn: walEnd(lsn), follows: 'a', tags: {}, ...server, ...changes }
 }
 
-/** The member a is lost. @returns the verdicts of b and c */
+/** Previews the election after the loss of member `a`. @returns the verdicts on `b` and `c`, with `?` after one that is only an estimate */
 function fates(
   heard: readonly PeerStatus[],
   keys: JsonObject = {},
@@ -33,7 +33,7 @@ function fates(
     .map(({ verdict, yields, unknown }) => `${yields ? 'yields' : verdict}${unknown ? '?' : ''}`)
 }
 
-test('the winner has the most WAL, then the higher priority, then the logical slots', () => {
+test('the previewed winner is the member with the most WAL; a tie goes to the higher priority, or else to the member that has the logical slots', () => {
   const preferred = { tags: { failover_priority: 2 } }
   assert.deepEqual(fates([standby('b', 500), standby('c', 500)]), ['fit', 'fit'])
   assert.deepEqual(fates([standby('b', 600), standby('c', 500, preferred)]), ['fit', 'yields'])
@@ -46,22 +46,22 @@ test('the winner has the most WAL, then the higher priority, then the logical sl
   assert.deepEqual(fates([standby('b', 500), standby('c', 500)], keys), ['yields', 'fit'])
 })
 
-test('without a leader only the winner gets the verdict "fit"', () => {
+test('in a cluster without a leader, the preview reports the member with the most WAL as fit and the other as behind', () => {
   assert.deepEqual(fates([standby('b', 600), standby('c', 500)], {}, {}, null), ['fit', 'behind'])
 })
 
-test('a member that lags wins with the WAL of a standby that must not lead', () => {
+test('a member that lags too far is previewed as fit if it can stream the missing WAL from a standby with the tag nofailover', () => {
   const heard = [standby('b', 500), standby('c', 9_000_000, { tags: { nofailover: true } })]
   assert.deepEqual(fates(heard, { status: { optime: 9_000_000 } }), ['fit', 'not-allowed'])
   assert.deepEqual(fates(heard.slice(0, 1), { status: { optime: 9_000_000 } }), ['too-far-behind', 'unreachable'])
 })
 
-test('a member whose WAL goes on past the fork is reported as on an old timeline, not as 0 bytes behind', () => {
+test('a member whose WAL goes on past the end of its timeline is previewed as being on an old timeline, not as 0 bytes behind', () => {
   const keys = { status: { optime: 9_000_000 }, history: [[1, 500, 'no recovery target specified']] }
   assert.equal(fates([standby('b', 9_000_000, { timeline: parseTimeline(1) })], keys)[0], 'old-timeline')
 })
 
-test('in quorum mode a member needs enough votes, and the failsafe record bars a member that it leaves out', () => {
+test('the preview rules out a member that has too few votes in quorum mode, and a member that the failsafe record leaves out', () => {
   const sync = { leader: 'a', sync_standby: 'b,c', quorum: 1 }
   assert.deepEqual(fates([standby('b', 500)], { sync }, { synchronous_mode: 'quorum' }), [
     'too-few-votes',
@@ -72,7 +72,7 @@ test('in quorum mode a member needs enough votes, and the failsafe record bars a
   assert.deepEqual(fates(heard, { failsafe }, { failsafe_mode: true }), ['fit', 'passed-over'])
 })
 
-test('the verdict on a member that sends no vote is an estimate', () => {
+test('the verdict is marked as an estimate for a member that, like Patroni, does not report which member it follows', () => {
   const { follows: _, ...patroni } = standby('c', 500)
   assert.deepEqual(fates([standby('b', 500), patroni]), ['fit', 'fit?'])
 })

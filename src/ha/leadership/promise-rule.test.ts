@@ -5,7 +5,7 @@ import { viewFromKeys } from '../../cluster/keys/view.ts'
 import { type Json, printJson } from '../../cluster/text/json.ts'
 import { hasOldPrimaryEnded } from './promise-rule.ts'
 
-test('the answer that the leader of the sync key has stopped proves that the old primary has ended only if the reserved timeline has begun', () => {
+test('a stop of the leader in the sync key proves that the old primary has stopped, unless a reserved timeline has not begun and so that leader may never have been promoted', () => {
   const hasEnded = (keys: Readonly<Record<string, Json>>): boolean => {
     const all = Object.entries({ sync: { leader: 'a', sync_standby: 'b,c,d,e', quorum: 2 }, ...keys })
     const stored = all.map(

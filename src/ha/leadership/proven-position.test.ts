@@ -33,7 +33,7 @@ function crashedPrimary(s: Scene): Scene {
   return s
 }
 
-test('a member that is still replaying races with the measured end of its WAL, and does not race without that measurement', async () => {
+test('a restarted standby that is still replaying competes with the end of the WAL on its disk, and does not compete if that end cannot be measured', async () => {
   const measured = restarted(quorum()).peer('c', { lsn: lsn(900), follows: 'a' })
   assert.equal((await measured.cycle()).rule, 'promote-by-acquiring')
   const unknown = restarted(quorum()).peer('c', { lsn: lsn(100), follows: 'a' })
@@ -42,7 +42,7 @@ test('a member that is still replaying races with the measured end of its WAL, a
   assert.equal(unknown.did('acquire'), false)
 })
 
-/** Makes each measurement outlast every deadline of the next 5 s. @returns the functions that end the measurements begun so far */
+/** Makes each measurement of the WAL outlast every deadline of the next 5 s. @returns a list that gets one function to end each measurement */
 function slowMeasurements(s: Scene): (() => Promise<void>)[] {
   const { recovery, clock } = s.ha
   const measureWal = recovery.measureWal.bind(recovery)
@@ -67,7 +67,7 @@ function slowMeasurements(s: Scene): (() => Promise<void>)[] {
   return ends
 }
 
-test('a member races with a measurement that took longer than its cycle, and begins no second one meanwhile', async () => {
+test('if measuring its WAL takes several cycles, a member begins no second measurement, and takes the lock when the first has ended', async () => {
   const s = restarted(quorum()).peer('c', { lsn: lsn(900), follows: 'a' })
   const ends = slowMeasurements(s)
   for (let i = 0; i < 3; i++) await s.cycle()
@@ -94,7 +94,7 @@ test('a measurement of the WAL from before a restart of the server is ignored, a
   }
 })
 
-test('an unknown position gives no vote, and in asynchronous mode it is waited for at most ttl', async () => {
+test('a member with an unknown WAL position gives no vote in quorum mode, and delays an asynchronous election by at most ttl', async () => {
   const voting = quorum()
   voting.peers.set('c', { ...UNKNOWN, name: 'c' })
   await voting.cycle()
@@ -109,7 +109,7 @@ test('an unknown position gives no vote, and in asynchronous mode it is waited f
   assert.equal((await s.cycle()).rule, 'promote-by-acquiring')
 })
 
-test('the winner is promoted only when its voter follows it', async () => {
+test('in quorum mode the election winner is promoted only once the member that voted for it follows it', async () => {
   const s = quorum().peer('c', { follows: null })
   assert.equal((await s.cycle()).rule, 'promotion-postponed-votes')
   assert.equal(s.did('promote') || s.did('sync '), false)
@@ -117,7 +117,7 @@ test('the winner is promoted only when its voter follows it', async () => {
   assert.equal((await s.cycle()).rule, 'promote-with-lock')
 })
 
-test('the winner gives the lock back when its voter has got more WAL, or has not followed within ttl', async () => {
+test('the election winner releases the lock if its voter has received more WAL meanwhile, or does not follow it within ttl', async () => {
   const overtaken = quorum().peer('c', { follows: null })
   await overtaken.cycle()
   overtaken.peer('c', { follows: 'a', lsn: lsn(1001) })
@@ -128,7 +128,10 @@ test('the winner gives the lock back when its voter has got more WAL, or has not
   assert.deepEqual([...rules], ['promotion-postponed-votes', 'lock-released-votes'])
 })
 
-/** @param answer runs before each question, with the number of times that `c` was asked */
+/**
+ * Returns the names of the members that are asked once the lock is taken.
+ * @param answer runs before each status request, with the number of times that `c` has been asked
+ */
 function askedMembers(s: Scene, answer: (times: number) => void): string[] {
   const asked: string[] = []
   const statuses = s.ha.peers.statuses.bind(s.ha.peers)
@@ -140,7 +143,7 @@ function askedMembers(s: Scene, answer: (times: number) => void): string[] {
   return asked
 }
 
-test('the winner waits for a voter, but not for the answer of the lost primary', async () => {
+test('before its promotion the election winner waits until its voter follows it, but does not wait for an answer from the lost primary', async () => {
   const s = quorum().peer('c', { follows: null })
   const statuses = s.ha.peers.statuses.bind(s.ha.peers)
   s.ha.peers.statuses = (members, budget) =>
@@ -152,7 +155,7 @@ test('the winner waits for a voter, but not for the answer of the lost primary',
   assert.deepEqual(asked, ['b', 'c', 'b', 'c', 'b', 'c'])
 })
 
-test('the winner keeps the lock when it has received the same further WAL as its voter', async () => {
+test('the election winner keeps the lock if it and its voter have both received the same further WAL since the vote', async () => {
   const s = quorum().peer('c', { follows: null })
   askedMembers(s, (times) => {
     if (times !== 2) return
@@ -162,7 +165,7 @@ test('the winner keeps the lock when it has received the same further WAL as its
   assert.equal((await s.cycle()).rule, 'promote-by-acquiring')
 })
 
-test('a standby that is behind switches directly to streaming from the rival that takes the lock, and waits no more than 250 ms for it', async () => {
+test('a standby that has lost an election waits at most 250 ms for the winner to take the lock, and then follows it in the same cycle', async () => {
   for (const isTaken of [true, false]) {
     const s = withCurrentKeys(quorum()).peer('c', { lsn: lsn(1001) })
     s.server.difference = 'reload'
@@ -176,14 +179,14 @@ test('a standby that is behind switches directly to streaming from the rival tha
   }
 })
 
-test('the winner does not wait for a voter to follow it if that runs an older release, the failover is manual, or the old primary has ended', async () => {
+test('the election winner does not wait for a voter to follow it if that voter runs an older release, the failover is manual, or the old primary has stopped', async () => {
   const ended = quorum().peer('c', { follows: null })
   ended.peers.set('b', { kind: 'unreachable', name: 'b', stopped: true })
   for (const s of [quorum().peer('c'), quorum().request({ member: 'a' }), ended])
     assert.equal((await s.cycle()).rule, 'promote-by-acquiring')
 })
 
-test('a commit that the old primary acknowledged between a vote and its own end is not lost', async () => {
+test('the election winner releases the lock if its voter received one more commit between its vote and the stop of the old primary', async () => {
   const s = quorum().peer('c', { follows: null })
   s.peers.set('b', { kind: 'unreachable', name: 'b', stopped: true })
   const statuses = s.ha.peers.statuses.bind(s.ha.peers)
@@ -195,7 +198,7 @@ test('a commit that the old primary acknowledged between a vote and its own end 
   assert.equal((await s.cycle()).rule, 'lock-released-votes')
 })
 
-test('a voter whose tag replicatefrom names the old primary does not stream from it again', async () => {
+test('a replica whose tag replicatefrom names the deposed primary follows the new leader instead', async () => {
   const s = new Scene().leader('b').member('c', { role: 'primary' })
   s.tags = { replicatefrom: 'c' }
   s.server.difference = 'reload'
@@ -210,13 +213,13 @@ test('a backup that was restored by hand is marked as possibly lacking WAL, like
   assert.equal(s.server.doubt?.kind, 'copy')
 })
 
-test('a change from quorum mode to mode on does not waive the votes that the sync key asks for', async () => {
+test('after a change from quorum mode to synchronous_mode: on, a member still needs the votes that the quorum in the sync key demands', async () => {
   const s = quorum().config({ synchronous_mode: true })
   await s.cycle()
   assert.equal(s.did('acquire'), false)
 })
 
-test('an old leader that is ahead is streamed from first, for at most retry_timeout', async () => {
+test('if the old leader is back as a standby with more WAL, a member streams from it for at most retry_timeout before it takes the lock', async () => {
   const s = withCurrentKeys(quorum())
     .peer('c', { follows: 'a' })
     .peer('b', { lsn: lsn(1336) })
@@ -228,7 +231,7 @@ test('an old leader that is ahead is streamed from first, for at most retry_time
   assert.equal((await s.cycle()).rule, 'promote-by-acquiring')
 })
 
-test('a crashed primary does not add WAL by recovery while another member has more on its timeline', async () => {
+test('a crashed primary skips crash recovery, which would write WAL, and releases the lock if another member has more WAL on its timeline', async () => {
   const level = crashedPrimary(new Scene().leader('a')).peer('b')
   await level.cycle()
   assert.ok(level.did('single user recovery'))
@@ -239,7 +242,7 @@ test('a crashed primary does not add WAL by recovery while another member has mo
   assert.equal((await reverted.cycle()).rule, 'lock-released-found')
 })
 
-test('a crashed primary recovers as a standby while the position of a synchronous standby is unknown', async () => {
+test("a crashed primary skips single-user crash recovery while a synchronous standby's position is unknown, or another member has more WAL", async () => {
   const s = crashedPrimary(quorum('a', 'b,c')).peer('b')
   await s.cycle()
   assert.deepEqual([s.did('single user recovery'), s.did('archive backlog')], [false, false])
@@ -258,7 +261,7 @@ test('a crashed primary notices that it has lost WAL even if its published posit
   assert.equal(s.server.doubt?.kind, 'lost')
 })
 
-test('streaming does not remove the marker of a crashed primary whose WAL was unreadable', async () => {
+test('a crashed primary whose WAL was unreadable keeps the marker of that damage, and publishes nosync, even after it runs as a replica', async () => {
   for (const canRewind of [true, false]) {
     const s = crashedPrimary(new Scene().leader('b'))
     Object.assign(s.server, { canRewind, wal: { damage: 'pg_wal cannot be read' } })
@@ -278,7 +281,7 @@ test('a crashed primary whose WAL was unreadable does not offer itself as a sour
   assert.doesNotMatch(s.keys.get('members/a') ?? '', /"clonefrom": ?true/)
 })
 
-test('a primary whose disk is from before its promotion stays out of the election, but not one whose promotion only failed', async () => {
+test('a former primary whose disk was restored to before its promotion stays out of the election, but a member whose promotion only failed takes part', async () => {
   for (const [history, doubt] of [
     [[[1, 1100, 'no recovery target specified']], 'lost'],
     [[], undefined],
@@ -301,7 +304,7 @@ test('a primary whose WAL ends before the position that it published stays out o
   assert.match(s.problems.list[0]?.text ?? '', /its WAL ends at 0\/3E8, but it had flushed 0\/4B0/)
 })
 
-test('a standby whose WAL ends before the position of its slot stays out of the election, unless a crash may have torn its last record', async () => {
+test('a standby whose WAL ends before the published position of its replication slot stays out of the election, unless a torn last record can explain the gap', async () => {
   for (const [slot, doubt] of [
     [1200, 'lost'],
     [1000, undefined],
@@ -316,7 +319,7 @@ test('a standby whose WAL ends before the position of its slot stays out of the 
   }
 })
 
-test('with unreadable WAL a member stays out of the election in any mode and deletes nothing, until an operator orders it to lead', async () => {
+test('a member with unreadable WAL stays out of the election and deletes nothing, until a manual failover names it', async () => {
   const s = crashedPrimary(new Scene())
   s.server.wal = { damage: 'pg_wal cannot be read after 0/3E8, but goes on at 0/1000028' }
   for (let i = 0; i < 4; i++) await s.cycle()
@@ -328,7 +331,7 @@ test('with unreadable WAL a member stays out of the election in any mode and del
   assert.equal((await s.request({ member: 'a' }).cycle()).rule, 'promote-by-acquiring')
 })
 
-test('a new copy of a member that the sync key names counts only once it has streamed from a primary', async () => {
+test('a newly copied member that the sync key names stays out of elections until it has streamed from a primary', async () => {
   const s = quorum().leader('b').peer('c', { follows: 'a' })
   s.keys.set('status', printJson({ optime: 1000 }))
   Object.assign(s.server, { directory: { kind: 'empty' }, alive: false, streams: false })
@@ -342,7 +345,7 @@ test('a new copy of a member that the sync key names counts only once it has str
   assert.equal(s.server.doubt, null)
 })
 
-test('the status key shows that the last leader had a peer lease until the successor is a primary, even if fast failover is off', async () => {
+test('a new leader keeps the peer_lease flag of its predecessor in the status key until it is a primary itself, even if fast failover is off', async () => {
   const s = new Scene().leader(null)
   s.keys.set('status', printJson({ optime: 1000, last_leader: { ...LAST_LEADER, name: 'a', peer_lease: true } }))
   const written: (boolean | undefined)[] = []

@@ -20,18 +20,18 @@ async function failover(s: Scene): Promise<string> {
   return (await s.leader(null).cycle()).rule
 }
 
-test('a replica that has just been receiving WAL waits for primary_race_backoff when the lock is gone, and then races', async () => {
+test('with primary_race_backoff, a replica that was just receiving WAL does not take the free lock until no WAL has arrived for a whole loop_wait', async () => {
   const s = new Scene().config({ primary_race_backoff: 15 }).leader('b')
   assert.equal((await s.cycle()).rule, 'following-leader')
   s.leader(null)
   const waiting = await s.cycle()
   assert.equal(waiting.text, 'My (a) wal position moved since last heart beat loop, 15 seconds until leader race')
-  // No WAL came in since, and a whole loop_wait is over.
+  // No further WAL has arrived, and a whole `loop_wait` has passed.
   s.nowMs += 10_500
   assert.equal((await s.cycle()).rule, 'promote-by-acquiring')
 })
 
-test('while WAL still arrives, a replica waits until primary_race_backoff is over', async () => {
+test('a replica that keeps receiving WAL takes the free lock only once primary_race_backoff is over', async () => {
   const s = new Scene().config({ primary_race_backoff: 15 }).leader('b')
   await s.cycle()
   s.leader(null)
@@ -56,7 +56,7 @@ test('the race backoff begins again after the lock has had an owner', async () =
   assert.equal((await s.cycle()).rule, 'race-backoff')
 })
 
-test('WAL on a timeline that the cluster skipped, or beyond the point where it left one, does not count (seed 32050548)', async () => {
+test('for maximum_lag_on_failover, a member on a timeline that the cluster skipped is credited only with the WAL before the fork (seed 32050548)', async () => {
   const race = async (history: string, left: number): Promise<string> => {
     const s = new Scene().config({ maximum_lag_on_failover: 500 }).leader('b')
     s.server.streams = false
@@ -91,7 +91,7 @@ test('with check_timeline a member does not race if its timeline is older than t
   assert.equal((await level.cycle()).rule, 'promote-by-acquiring')
 })
 
-test('maximum_lag_on_failover: WAL beyond the end of a timeline that the cluster has left does not count', async () => {
+test('for maximum_lag_on_failover, a member on a timeline that the cluster has left is credited only with the WAL before the fork', async () => {
   const scene = (ended: number): Scene => {
     const s = new Scene().config({ maximum_lag_on_failover: 100 }).leader('b')
     s.keys.set('history', `[[1,${ended},"no recovery target specified"]]`)
@@ -105,7 +105,7 @@ test('maximum_lag_on_failover: WAL beyond the end of a timeline that the cluster
   assert.ok(far.said('INFO My wal position exceeds maximum replication lag'))
 })
 
-test('no member of a standby cluster is too far behind, because the remote primary has all WAL', async () => {
+test('maximum_lag_on_failover does not apply in a standby cluster, because the remote primary has all WAL', async () => {
   const s = new Scene().config({ standby_cluster: { host: 'far' }, maximum_lag_on_failover: 0 }).leader(null)
   s.keys.set('history', '[[1,900,"no recovery target specified"]]')
   s.keys.set('status', printJson({ optime: 5_000_000 }))
@@ -138,7 +138,7 @@ test('a silent former leader holds up a race for 0.7 s, and any other silent mem
   }
 })
 
-test('a replica of a standby cluster that stands back follows the winner, and leaves the remote slot to it', async (t) => {
+test('a replica of a standby cluster that loses the election follows the winner, and does not connect to the remote primary meanwhile', async (t) => {
   const s = new Scene().config({ standby_cluster: { host: 'far', primary_slot_name: 'dr' } }).leader(null)
   s.peer('b', { lsn: lsn(2000) })
   s.server.difference = 'reload'
@@ -151,7 +151,7 @@ test('a replica of a standby cluster that stands back follows the winner, and le
   )
 })
 
-test('a standby that stands back waits a quarter of a second for the winner, and a primary does not wait', async () => {
+test('a standby that stands back waits 250 ms for another member to take the lock, but a primary that stands back is demoted without that wait', async () => {
   const standby = new Scene().leader(null)
   standby.tags = { nofailover: true }
   const primary = new Scene().primary().leader(null).request({ member: 'b' })
@@ -201,7 +201,7 @@ test('even a manual failover waits while a primary without the lock answers that
   assert.equal((await s.cycle()).rule, 'promote-by-acquiring')
 })
 
-test('a manual failover waits for the lease of a primary that was alive a moment ago, and while a member has given failsafe consent', async () => {
+test('a manual failover waits ttl after a primary last answered as a primary, and also while another member has given failsafe consent', async () => {
   const s = new Scene().config({ failsafe_mode: true, ttl: 20, loop_wait: 5, retry_timeout: 5 }).leader(null)
   s.peer('b', { inRecovery: false }).peer('c').request({ member: 'a' })
   assert.equal((await s.cycle()).rule, 'follow-not-healthiest')
@@ -225,7 +225,7 @@ test('a manual failover does not wait for a primary that has become a standby', 
   assert.equal((await s.cycle()).rule, 'promote-by-acquiring')
 })
 
-test('a candidate of a switchover that lacks the last WAL of the leader leaves the lock to a member that has it', async () => {
+test("a switchover candidate that is more than maximum_lag_on_failover behind the old leader's last position clears the request, so that others can take over", async () => {
   const scene = (lastLsn: number): Scene => {
     const s = new Scene()
       .config({ maximum_lag_on_failover: 100 })
@@ -260,7 +260,7 @@ for (const [key, text] of [
   ['sync', '{"leader":"b"}'],
   ['failsafe', '{"b":"http://b:8008"}'],
 ] as const) {
-  test(`the lock is not taken if ${key} in the DCS has changed since the read on which the election was decided`, async () => {
+  test(`the lock is not taken if the ${key} key in the DCS has changed since the read on which the election was decided`, async () => {
     const s = new Scene().config({ failsafe_mode: true }).leader(null)
     beforeTheLock(s, () => s.keys.set(key, text))
     assert.equal((await s.cycle()).rule, 'follow-race-lost')
@@ -268,7 +268,7 @@ for (const [key, text] of [
   })
 }
 
-test('a member that consents to a primary without the DCS while its request for the lock is under way gives the lock back', async () => {
+test('a member that gives failsafe consent to a primary while its own request for the lock is under way releases the lock and is not promoted', async () => {
   const s = new Scene().config({ failsafe_mode: true }).leader(null)
   let answer = 0
   beforeTheLock(s, () => {
@@ -291,7 +291,7 @@ test('a member that has the lock, or is being promoted, refuses a failsafe reque
   assert.equal(receiveFailsafe(holder.ha, asked).status, 500)
 })
 
-test('an agent that has just started waits one ttl, because it may have consented to a primary without the DCS before', async () => {
+test('in failsafe mode a newly started agent waits ttl before it takes the lock if a member is silent, because it may have given consent before its restart', async () => {
   const scene = (more: JsonObject = { failsafe_mode: true }): Scene => {
     const s = new Scene().config(more).leader(null).peer('c')
     s.keys.set('failsafe', JSON.stringify({ a: 'http://a:8008', b: 'http://b:8008', c: 'http://c:8008' }))
@@ -334,7 +334,7 @@ test('a member that does not answer holds up a race for 2 s, or for retry_timeou
   }
 })
 
-test('an implausibly high timeline number does not stop a promotion', async () => {
+test('an implausibly high timeline number in the DCS is ignored, and the promotion reserves timeline 2', async () => {
   const s = new Scene().leader(null).member('ghost', { timeline: 4_294_967_295 })
   s.keys.set('status', '{"optime":1000,"timeline":4294967295}')
   const written: unknown[] = []
@@ -348,7 +348,7 @@ test('an implausibly high timeline number does not stop a promotion', async () =
   assert.deepEqual(written, [2])
 })
 
-test('a primary whose agent exited in a pause is asked directly, because it outlives its lock (seed 22007750)', async () => {
+test("if the leader's agent exited in a pause, its PostgreSQL is asked directly, and no member takes over while it is still a primary (seed 22007750)", async () => {
   const end = async (left: { readonly pause: boolean; readonly server: ServerRole; readonly order?: boolean }) => {
     const s = await leftAlone({ pause: left.pause })
     if (left.order) s.keys.set('failover', printJson({ member: 'a' }))
@@ -367,7 +367,7 @@ test('a primary whose agent exited in a pause is asked directly, because it outl
   }
 })
 
-test('a primary that was left in a pause and is late with its answer is replaced only after ttl of silence', async () => {
+test('a primary whose agent exited in a pause, and whose PostgreSQL does not answer, is replaced only after ttl of silence', async () => {
   const ttlMs = 30_000
   const s = await leftAlone({ pause: true })
   const rule = async (server: ServerRole, afterMs: number): Promise<string> => {
@@ -399,7 +399,7 @@ async function leftAlone(leader: { readonly pause: boolean }): Promise<Scene> {
   return s.leader(null)
 }
 
-test('in a race a member compares by the timeline that its server is on, not by what it remembers (seed 24001043)', async () => {
+test('in an election a member uses the timeline that its server reports now, not an older one that the agent remembers (seed 24001043)', async () => {
   const s = new Scene().leader('b')
   await s.cycle()
   s.peer('c', { lsn: lsn(5000), timeline: timeline(2) })
@@ -409,7 +409,7 @@ test('in a race a member compares by the timeline that its server is on, not by 
   assert.equal((await s.cycle()).rule, 'promote-by-acquiring', 'c has more WAL, of a timeline that has ended')
 })
 
-/** A member that accepts connections and never answers. */
+/** Makes the member `silent` slow to answer. `waitedFor` tells whether the election waited for it. */
 function hang(s: Scene, silent: string): { readonly waitedFor: () => boolean } {
   const { peers } = s.ha
   let isWaitedFor = false
@@ -419,7 +419,7 @@ function hang(s: Scene, silent: string): { readonly waitedFor: () => boolean } {
       statuses: async (members: readonly PeerAddress[], budget: Budget) => {
         const answers = await peers.statuses(members, budget)
         if (!members.some(({ name }) => name === silent)) return answers
-        // This yields long enough for the other members to answer, and then uses up the rest of the time limit.
+        // This yields long enough for the other members to answer. If the request is not cancelled by then, the election is waiting for this member.
         for (let i = 0; i < 20 && !budget.signal.aborted; i++) await Promise.resolve()
         isWaitedFor ||= !budget.signal.aborted
         return answers
@@ -429,7 +429,7 @@ function hang(s: Scene, silent: string): { readonly waitedFor: () => boolean } {
   return { waitedFor: () => isWaitedFor }
 }
 
-test('a switchover does not wait for a member that hangs, once the old leader says itself that it has stopped', async () => {
+test("a switchover does not wait for a member that hangs, once the old leader's agent says that its server has stopped", async () => {
   const run = async (request: JsonObject, old: Partial<PeerStatus>, more: JsonObject = {}) => {
     const s = new Scene().config(more).leader('b')
     await s.cycle()
@@ -450,7 +450,7 @@ test('a switchover does not wait for a member that hangs, once the old leader sa
   )
 })
 
-test('a primary without a lease guard is replaced if it is silent, but not while it answers', async () => {
+test('a primary that has lost its lock and has no lease guard is replaced if its PostgreSQL is silent or stopped, but not while it answers as a primary', async () => {
   const end = async (version: string, remoteRole: ServerRole) => {
     const s = new Scene().leader('b').member('b', { version })
     await s.cycle()
@@ -465,7 +465,7 @@ test('a primary without a lease guard is replaced if it is silent, but not while
   assert.equal((await end('4.1.0', 'not-running')).rule, 'promote-by-acquiring')
 })
 
-test('a primary whose lock was lost before its time, and whose agent is silent, holds up the election for at most ttl', async () => {
+test('a running primary whose lock has vanished early, and whose agent is silent, delays the election by at most ttl', async () => {
   const s = new Scene().leader('b').member('b', { version: '5.0.0' })
   await s.cycle()
   s.leader(null)
@@ -479,7 +479,7 @@ test('a primary whose lock was lost before its time, and whose agent is silent, 
   assert.equal((await s.cycle()).rule, 'promote-by-acquiring', 'its guard has seen to it')
 })
 
-test('an agent that was started after the key of a primary was gone asks the server that sends it WAL', async () => {
+test('an agent that has never seen the leader key does not take the free lock while the server that it streamed from still answers as a primary', async () => {
   const s = new Scene().leader(null)
   s.server.remoteRole = 'primary'
   assert.equal((await s.cycle()).rule, 'follow-not-healthiest')
@@ -490,19 +490,19 @@ test('an agent that was started after the key of a primary was gone asks the ser
   assert.equal((await s.cycle()).rule, 'promote-by-acquiring')
 })
 
-/** The store has ended the lock of `b` before its time; the agent of `b` says nothing, its server takes writes. */
+/** The DCS has ended the lock of `b` before its lease ran out. The agent of `b` does not answer, but its server still takes writes. */
 async function endedEarly(): Promise<Scene> {
   const s = new Scene().leader('b').member('b', { version: '5.0.0' })
   await s.cycle()
   s.peers.set('b', { kind: 'unreachable', name: 'b' })
   s.server.remoteRole = 'primary'
-  // The local server's settings are those of a standby without an upstream.
+  // The standby's recovery settings differ from the wanted ones, so each cycle reloads them, and `calls` shows which upstream it chose.
   s.server.difference = 'reload'
   s.calls.length = 0
   return s.leader(null)
 }
 
-test('a standby goes on following a primary that still takes writes, for as long as its lease may run', async () => {
+test('after the lock has vanished early, a standby keeps following the primary that still takes writes, for at most ttl', async () => {
   for (const tags of [{}, { nofailover: true }]) {
     const s = await endedEarly()
     s.tags = tags
@@ -525,7 +525,7 @@ test('a standby goes on following a primary that still takes writes, for as long
   )
 })
 
-test('the other members are asked for their positions again once the primary that they all followed has ended', async () => {
+test('once the old primary has stopped, the other members are asked for their WAL positions again, so that a member which received a last commit wins', async () => {
   const s = await endedEarly()
   s.peer('c', { lsn: lsn(900) })
   await s.cycle()
@@ -540,7 +540,7 @@ test('the other members are asked for their positions again once the primary tha
   assert.equal((await s.cycle()).rule, 'follow-not-healthiest')
 })
 
-test('a primary that is slow to answer counts as alive if it has answered since the lock became free, or sends WAL', async () => {
+test('a primary that has lost its lock and does not answer now still delays the election if it has answered since that loss, or still sends WAL', async () => {
   const rule = async (hasAnswered: boolean, sendsWal: boolean): Promise<string> => {
     const s = await endedEarly()
     if (hasAnswered) await s.cycle()
@@ -562,7 +562,7 @@ async function withoutGuard(key: JsonObject = {}): Promise<Scene> {
   return s.leader(null)
 }
 
-test('a primary without a lease guard is not replaced because of one late answer', async () => {
+test('a primary without a lease guard that stops answering is replaced only after ttl of silence', async () => {
   const s = await withoutGuard()
   await s.cycle()
   s.server.remoteRole = 'unknown'
@@ -572,7 +572,7 @@ test('a primary without a lease guard is not replaced because of one late answer
   assert.equal((await s.cycle()).rule, 'promote-by-acquiring', 'silent for a ttl')
 })
 
-test('a primary without a lease guard that takes no more connections is followed while it sends WAL', async () => {
+test('a primary without a lease guard that accepts no more connections is still followed, and not replaced, while it sends WAL', async () => {
   for (const key of [{}, { pause: true }]) {
     const s = await withoutGuard(key)
     Object.assign(s.server, { remoteRole: 'unknown', difference: 'reload' })
@@ -587,7 +587,7 @@ test('a primary without a lease guard that takes no more connections is followed
   }
 })
 
-test('where the key of the last leader has no address, the server that sends WAL is asked', async () => {
+test("if the last leader's member key has no valid address, the server that sends WAL is asked, and no member takes over while it is a primary", async () => {
   for (const url of [42, 'nonsense']) {
     const s = await withoutGuard({ conn_url: url })
     assert.equal((await s.cycle()).rule, 'follow-not-healthiest')
@@ -613,7 +613,7 @@ test('a manual failover in a pause waits while the old primary takes writes with
   assert.equal((await lost.cycle()).rule, 'promote-by-acquiring', 'a lost host delays no order')
 })
 
-test('a leader whose member key has become invalid is asked at the address that it had before', async () => {
+test("if the conn_url in the leader's member key has become invalid, an election asks its PostgreSQL at the previous address", async () => {
   const s = (await withoutGuard()).leader('b').member('b', { conn_url: [] })
   s.server.streams = false
   await s.cycle()

@@ -7,12 +7,12 @@ import type { RaceRule } from './race-rules.ts'
 import { info, lookAgain } from './rule.ts'
 
 /**
- * For how long a member that may lack commits waits for other members to publish their keys; 0 if no member of this election waits. In that time
- * a running agent has given up a request that hung, and has published its key in its next cycle.
+ * How long a member that may lack commits waits for other members to publish their keys, or 0 if this election needs no such wait. The time is long
+ * enough for another agent to give up a DCS request that hangs (`retry_timeout`), and to publish its key in its next cycle (`loop_wait`).
  */
 export function returnWaitMs(facts: Pick<OwnFacts, 'view' | 'settings' | 'isFirstVacancy'>): number {
   const { isFirstVacancy, view, settings } = facts
-  // After a clean shutdown the end of the WAL is known, and `hasShutdownWal` judges each member by it.
+  // After a clean shutdown no wait is needed: the end of the WAL is known, and `hasShutdownWal` compares each member's position with it.
   if (!isFirstVacancy || isSyncActive(facts) || view.status.shutdownLsn !== undefined) return 0
   return settings.loopWaitMs + settings.retryTimeoutMs
 }

@@ -1,11 +1,12 @@
 /**
- * Two cases in which a standby replays up to its leader's fork and then waits for ever, although its data are in the leader's history.
- * A restart ends both. In both, a server on timeline 1 has fetched the history file of timeline 2, which makes 2 its recovery target, and then
- * timeline 3 begins before the switchpoint of 2.
+ * Detects two cases in which a standby replays up to the fork of its leader's timeline and then waits for ever, although it has not diverged. A
+ * restart of the standby ends both. In both, a server on timeline 1 has fetched the history file of timeline 2, and so has made timeline 2 its
+ * recovery target. Timeline 2 is then abandoned, and the new leader's timeline 3 forks from timeline 1 at a lower LSN than timeline 2 did.
  *
- * - The promoted server had that target. Its history says that timeline 1 goes on to that switchpoint, so it sends its standbys the empty pages
- *   after the fork as WAL. A standby then believes that it has received more WAL, fails to read it, and never connects again.
- * - The standby has that target. PostgreSQL changes a target only to a descendant of it, and timeline 3 is none.
+ * - The new leader had timeline 2 as its target before its promotion. Its history file then says that timeline 1 goes on to the fork of timeline 2,
+ *   so it sends its standbys the empty pages between the two forks as WAL. A standby then believes that it has received more WAL, fails to read it,
+ *   and never connects again.
+ * - The standby has timeline 2 as its target. PostgreSQL changes the target only to a descendant of the present one, which timeline 3 is not.
  */
 import { clusterTimeline, isPassedOver, sharedWalEnd } from '../../cluster/keys/history.ts'
 import { lsn } from '../../cluster/wal/lsn.ts'

@@ -30,7 +30,7 @@ function change(memory: Known, changes: Partial<Divergence>): void {
   memory.divergence = { ...memory.divergence, ...changes }
 }
 
-/** The data may have been exchanged, so no earlier comparison justifies a repair. */
+/** Forgets a divergence that was found, because the data directory may have been replaced since that comparison of timeline histories. */
 export function forgetDivergence(memory: Known): void {
   change(memory, NOTHING_FOUND)
 }
@@ -50,8 +50,8 @@ export async function review(c: Scope, source: Upstream | null, server: Seen, ma
   const term = source && termOf(source)
   if (term && judged && judged.leader !== term.name) change(memory, { judged: null })
   if (term && finding && awaitsRepair(memory.divergence) && !countsFor(finding, term)) noteQuestion(memory)
-  // If a setting now allows a new copy, the backoff ends. The histories are compared again first, because data are never removed for an old
-  // result.
+  // If a setting now allows the data to be replaced by a new copy, the backoff ends. The histories are compared again first, because data are never
+  // removed on the strength of an old comparison.
   if (awaitsRemoval && mayRemove && !isPaused) change(memory, { ...OPEN, awaitsRemoval: false, retryAt: LONG_AGO })
   const facts = { server, leader: source?.kind === 'member' ? term : null, isPaused, now: c.clock.now() }
   if (isComparisonDue(memory.divergence, facts)) await endClearance(c, source)
@@ -103,13 +103,13 @@ export function noteObstacle(memory: Known, obstacle: string): void {
   change(memory, { obstacle })
 }
 
-/** A rewind or a new copy takes the place of the data that were compared. */
+/** Records that a rewind or a new copy has replaced the data, so that the divergence that was found no longer applies. */
 export function noteNewData(memory: Known, lastRepair: 'rewound' | null = null): void {
   noteCleared(memory, memory.divergence.finding ?? memory.divergence.clearedFor)
   change(memory, { lastRepair, judged: null })
 }
 
-/** Records a failed repair, which is not repeated at once, because each attempt takes the server away from its readers. */
+/** Records a failed repair and sets a backoff, because each attempt stops the server and so interrupts its read-only clients. */
 export function noteFailedRepair(memory: Known & Pick<Memory, 'settings'>, obstacle: string, now: Instant): void {
   const { failures } = memory.divergence
   const loops = Math.min(2 ** failures, PAUSE_MAX_LOOPS)
@@ -117,7 +117,10 @@ export function noteFailedRepair(memory: Known & Pick<Memory, 'settings'>, obsta
   change(memory, { lastRepair: 'failed', isUnanswered: false, obstacle, failures: failures + 1, retryAt })
 }
 
-/** A new copy was refused, perhaps by a check that made the source read all its files. The repair stays due, but only after the longest backoff. */
+/**
+ * Records that a new copy was refused. The repair stays due, but only after the longest backoff, because the check that refused the copy may have
+ * made the source read all its files.
+ */
 export function noteRefusedCopy(memory: Known & Pick<Memory, 'settings'>, obstacle: string, now: Instant): void {
   change(memory, { obstacle, retryAt: later(now, PAUSE_MAX_LOOPS * memory.settings.loopWaitMs) })
 }

@@ -5,7 +5,7 @@ import { timeline } from '../../cluster/wal/timeline.ts'
 import { upstreamName } from '../../ports/upstream.ts'
 import { Scene } from '../testing/scene.ts'
 
-/** A replica whose replay stands still. */
+/** A replica on this version of PostgreSQL whose WAL replay is paused. */
 function pausedReplay(version: number): Scene {
   const s = new Scene().leader('b')
   s.server.version = version
@@ -32,7 +32,7 @@ test('a paused replay is resumed from PostgreSQL 14 on, unless the cluster is pa
   assert.ok(!paused.did('resume replay'))
 })
 
-test('two primaries in a pause are left alone, and reported as such', async () => {
+test('in a pause a primary without the lock keeps running, and logs a warning if the lock holder is a primary too', async () => {
   const s = new Scene().primary().leader('b').config({ pause: true })
   assert.equal((await s.cycle()).text, 'PAUSE: continue to run as primary without lock')
   assert.ok(s.said('WARNING b has the lock and is a primary too: what is written here, it does not have'))
@@ -41,14 +41,14 @@ test('two primaries in a pause are left alone, and reported as such', async () =
   assert.ok(!alone.said('WARNING'))
 })
 
-test('histories are compared where the leader is on a timeline that this replica has not seen', async () => {
+test('a replica compares timeline histories, and is rewound if it has diverged, when the leader is on a newer timeline', async () => {
   const s = new Scene().leader('b').member('b', { role: 'primary', timeline: 2 })
   s.server.rewindSource = { kind: 'primary', timeline: timeline(2), lsn: lsn(5000), history: [] }
   await s.cycle()
   assert.ok(s.did('rewind'))
 })
 
-test('histories are compared where this replica is on a timeline that the leader never was on, unless it streams (seed 23000998)', async () => {
+test('a replica on a timeline that the leader was never on is rewound, unless it is streaming (seed 23000998)', async () => {
   for (const streams of [false, true]) {
     const s = new Scene().leader('b').member('b', { role: 'primary', timeline: 1 })
     Object.assign(s.server, { timeline: 2, streams })
@@ -59,7 +59,7 @@ test('histories are compared where this replica is on a timeline that the leader
   }
 })
 
-test('a replica keeps its upstream while the standby leader has no address', async () => {
+test('a replica keeps its upstream while the standby leader has no member key, and so no address', async () => {
   const s = new Scene().config({ standby_cluster: { host: 'far' } }).leader('b')
   s.keys.delete('members/b')
   assert.equal((await s.cycle()).rule, 'old-standby-leader')
@@ -72,7 +72,7 @@ test('in a standby cluster, a running replica that holds the lock gets the role 
   assert.ok(s.did('on_role_change standby_leader'))
 })
 
-test('a standby that was promoted by hand is recognized by the history file of its next timeline', async () => {
+test("in a standby cluster, a history file for the timeline after the leader's, as a promotion by hand leaves it, makes a check for divergence due", async () => {
   const s = new Scene()
     .config({ standby_cluster: { host: 'far' } })
     .leader('b')
@@ -89,7 +89,7 @@ test('a standby that was promoted by hand is recognized by the history file of i
   assert.ok(s.ha.memory.divergence.isUnanswered)
 })
 
-test('a standby compares histories once with each leader, and connects to a new leader before it compares', async () => {
+test('a standby compares timeline histories once with each leader, and connects to a new leader before it compares', async () => {
   const s = new Scene().leader('b')
   s.ha.recovery.rewindSource = async (source) => {
     s.calls.push(`ask ${upstreamName(source)}`)
@@ -106,7 +106,7 @@ test('a standby compares histories once with each leader, and connects to a new 
   )
 })
 
-test('a new copy does not compare its history with that of its source', async () => {
+test('a newly copied member does not compare its timeline history with that of the leader that it has copied', async () => {
   const s = new Scene().leader('b')
   Object.assign(s.server, { directory: { kind: 'empty' }, alive: false })
   assert.equal((await s.cycle()).rule, 'clone')
@@ -115,7 +115,7 @@ test('a new copy does not compare its history with that of its source', async ()
   assert.equal((await s.cycle()).rule, 'following-leader')
 })
 
-test('an earlier result of divergence does not justify a rewind once the same leader is on a later timeline', async () => {
+test('a pending rewind is dropped if the leader has moved to a later timeline, and a new comparison finds no divergence', async () => {
   const s = new Scene().leader('b').member('b', { role: 'primary', timeline: 2, checkpoint_after_promote: false })
   s.server.rewindSource = { kind: 'primary', timeline: timeline(2), lsn: lsn(5000), history: [] }
   assert.equal((await s.cycle()).rule, 'rewind')
@@ -136,7 +136,7 @@ interface AtFork {
   readonly pause?: boolean
 }
 
-/** How often a standby on timeline 1 is restarted under a leader whose timeline 3 has left timeline 2 out. */
+/** Counts the restarts of a standby on timeline 1 whose leader went from timeline 1 directly to timeline 3. */
 async function restartsAtFork({
   fork = 1000,
   received = 1000,
@@ -166,7 +166,7 @@ async function restartsAtFork({
   return s.calls.filter((call) => call === 'start following b as replica').length
 }
 
-test('a standby that is stuck at the fork because of an abandoned timeline is restarted, once', async () => {
+test("a standby that has replayed up to its leader's fork, and cannot switch timelines because of an abandoned timeline, is restarted exactly once", async () => {
   assert.equal(await restartsAtFork({ received: 8192 }), 1)
   assert.equal(await restartsAtFork({ target: 9000 }), 1)
   assert.equal(await restartsAtFork({}), 0, 'nothing shows that a restart would help')

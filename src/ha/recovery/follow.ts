@@ -34,9 +34,9 @@ export function followLeader(c: Follower, { lock, isPaused, isStandbyCluster }: 
 }
 
 /**
- * Reconciles a running standby with its upstream. A repair of its history comes first, because it ends with a start on that upstream.
+ * Makes a running standby follow the right upstream. A diverged standby is repaired first, and that repair ends with a start on that upstream.
  * @param following the result if the history needs no repair
- * @param isBehindRemote the remote primary of a standby cluster is on a later timeline
+ * @param isBehindRemote whether the remote primary of a standby cluster is on a later timeline
  */
 export async function follow(c: Follower, following: CycleResult, isBehindRemote = false): Promise<CycleResult> {
   const upstream = chooseUpstream(c)
@@ -62,15 +62,15 @@ export async function follow(c: Follower, following: CycleResult, isBehindRemote
     (await c.lifecycle.follow({ upstream, role, timeoutMs: null, reload: !mustRestart }, signal)) !== 'failed'
   const mustWake = isAsleep(c, upstream, history.isStreaming)
   if (!mustRestart && (change === 'reload' || mustWake)) await connect(c.signal)
-  // The last comparison says nothing about the WAL that another upstream sends.
+  // The upstream changes, and may send other WAL, so the timeline histories have to be compared again.
   if (change !== 'none') await endClearance(c, divergenceSource(c))
   if (mustRestart) return beginOrBusy(c, longAction('restart-to-follow'), following, connect)
   return kept === 'takes no commits' ? result('old-standby-leader') : following
 }
 
 /**
- * A standby that could not reach its upstream sleeps for `wal_retrieve_retry_interval` (5 s), and synchronous commits on a restarted primary
- * wait as long. A reload wakes it. This returns true only once for each restart of the upstream.
+ * Whether the standby has to be woken by a reload. A standby that could not reach its upstream sleeps for `wal_retrieve_retry_interval` (5 s), and
+ * synchronous commits on a restarted primary would wait as long. This returns true only once for each restart of the upstream.
  */
 function isAsleep(
   c: Pick<Cycle, 'memory' | 'view' | 'settings' | 'postgres'>,

@@ -1,7 +1,8 @@
 /**
- * A primary that was stopped without a shutdown checkpoint cannot be compared with its leader as it is. A crash recovery would allow that, but it
- * writes WAL, so that even a server which had not diverged would need a rewind. A start as a standby writes none, but fails or shows lost rows if
- * the server has diverged. So the WAL on disk and the `history` key choose between the two.
+ * Decides how a deposed primary that was stopped without a shutdown checkpoint goes on. Its history can be compared with the leader's only after a
+ * crash recovery or a start as a standby. A crash recovery writes WAL, so that even a server which had not diverged would then need a rewind. A start
+ * as a standby writes no WAL, but if the server has diverged, it fails or shows rows that the cluster has lost. So the server gets a crash recovery
+ * only if its WAL goes on past the fork that the `history` key records.
  *
  * Invariant: this choice discards nothing. A rewind still needs the comparison with the leader's server (examine.ts).
  */
@@ -21,8 +22,8 @@ type Scope = Pick<
 const MEASURE_LIMIT_MS = 10_000
 
 /**
- * Whether the stopped server has WAL after the point where the leader left its timeline. If so, a comparison becomes due. The leader is not asked
- * and only the WAL after that point is read, so a server that has not diverged waits for neither.
+ * Whether the stopped server has WAL after the point where the leader left its timeline. If so, a comparison of the histories becomes due. This check
+ * does not ask the leader and reads only the WAL after that point, so it hardly delays the start of a server that has not diverged.
  */
 export async function staysDownForRepair(c: Scope): Promise<boolean> {
   const source = divergenceSource(c)

@@ -30,7 +30,7 @@ export interface Divergence {
   readonly isUnanswered: boolean
   /** `rewound` lasts until the server has started, and `failed` until the next comparison. */
   readonly lastRepair: 'rewound' | 'failed' | null
-  /** Whether the local data may be given up, by the last comparison with the named leader. */
+  /** The verdict on whether the local data may be discarded, from the last comparison with the named leader. */
   readonly judged: { readonly leader: string; readonly verdict: DataVerdict; readonly at: Instant } | null
   /** Why the histories could not be compared or repaired at the last attempt; `null`: nothing is known to stand in the way. */
   readonly obstacle: string | null

@@ -16,7 +16,7 @@ const herd = new Herd()
 before(leaveRoot)
 after(() => herd.removeAll())
 
-/** The next agent on the same member: it knows nothing, and finds its server running. */
+/** Starts a new agent for the same member. That agent has no memory of the previous one, and finds the server running. */
 async function restarted(member: TestMember, changes: MemberChanges = {}): Promise<TestMember> {
   const next = await herd.member(member.name, { ...changes, at: member })
   await next.adopt()
@@ -25,7 +25,7 @@ async function restarted(member: TestMember, changes: MemberChanges = {}): Promi
 
 test('an agent that finds a primary running applies its configuration, and keeps its synchronous standbys', async () => {
   const dynamic = { synchronous_mode: true }
-  // The next agent removes this empty parameter, which is no change to log.
+  // The second agent removes this empty parameter, and must not log that as a change.
   const first = await herd.primary('node-1', { dynamic, parameters: { temp_tablespaces: '' } })
   await first.configuration.setSynchronousStandbyNames('ANY 1 ("node-2")', never)
   await until(async () => (await first.ask('SHOW synchronous_standby_names')) === 'ANY 1 ("node-2")', 'it waits')
@@ -45,7 +45,7 @@ test('an agent that finds a primary running applies its configuration, and keeps
   await until(async () => (await next.ask('SHOW synchronous_standby_names')) === '', 'it waits for nobody')
 })
 
-test('an agent that finds a standby running leaves its files alone until it knows whom to follow, then writes them once', async () => {
+test('an agent that finds a standby running leaves its configuration files alone until it knows which server to follow, and then writes them', async () => {
   const first = await herd.primary('node-1')
   const second = await herd.replicaOf(first, 'node-2')
   second.close()
@@ -61,7 +61,7 @@ test('an agent that finds a standby running leaves its files alone until it know
   assert.match(await readFile(path, 'utf8'), /primary_slot_name = 'node_2'/)
 })
 
-test('a standby that reads its settings elsewhere, as on Debian, keeps streaming when the agent adopts it', async () => {
+test('a standby whose postgresql.conf is outside the data directory, as on Debian, keeps streaming when the agent adopts it', async () => {
   const first = await herd.primary('node-1')
   const second = await herd.replicaOf(first, 'node-2')
   const [conninfo, slot] = [await second.ask('SHOW primary_conninfo'), await second.ask('SHOW primary_slot_name')]
@@ -100,14 +100,14 @@ test('a standby that reads its settings elsewhere, as on Debian, keeps streaming
   assert.match(String(await next.ask('SHOW config_file')), /data\/postgresql\.conf$/)
 })
 
-test('2.2 a standby starts with the higher limits that its primary had', async () => {
+test("2.2 a standby starts with its primary's higher max_connections, and reports its own lower value as a pending restart", async () => {
   const first = await herd.primary('node-1', { parameters: { max_connections: 130 } })
   const second = await herd.replicaOf(first, 'node-2')
   assert.equal(await second.ask('SHOW max_connections'), '130')
   assert.deepEqual(second.configuration.pendingRestart, { max_connections: { old_value: '130', new_value: '100' } })
 })
 
-test('a change of the configuration during the start of a standby does not lower its limits', async (t) => {
+test("a standby keeps its primary's higher max_connections even if the configuration is written again during its start", async (t) => {
   const first = await herd.primary('node-1', { parameters: { max_connections: 130 } })
   const second = await herd.replicaOf(first, 'node-2')
   t.mock.method(ConfigurationFiles.prototype, 'removeLeftoverBlock', () =>
@@ -118,7 +118,7 @@ test('a change of the configuration during the start of a standby does not lower
   assert.equal(second.log.lines.filter((line) => line.includes('exited during its start')).length, 0)
 })
 
-test('a standby that has paused replay for a higher limit of its primary is restarted with that limit', async () => {
+test('a standby that has paused replay because its primary raised max_connections is restarted with the higher value', async () => {
   const first = await herd.primary('node-1')
   const second = await herd.replicaOf(first, 'node-2')
   first.close()
@@ -137,7 +137,7 @@ test('a standby that has paused replay for a higher limit of its primary is rest
   assert.equal(await second.ask('SHOW max_connections'), '130')
 })
 
-test('2.12 recovery settings set by ALTER SYSTEM do not survive the next write, other settings do', async () => {
+test('2.12 when the agent writes the configuration, it removes recovery settings from postgresql.auto.conf and keeps the other settings', async () => {
   const first = await herd.primary('node-1')
   await first.ask(`ALTER SYSTEM SET primary_conninfo = 'host=nowhere'`)
   await first.ask(`ALTER SYSTEM SET work_mem = '9MB'`)
@@ -147,7 +147,7 @@ test('2.12 recovery settings set by ALTER SYSTEM do not survive the next write, 
   assert.match(text, /work_mem = '9MB'/)
 })
 
-test('2.5 values that the server would refuse do not keep it from starting', async () => {
+test('2.5 invalid or unknown parameters are left out or clamped with a warning, so that the server still starts', async () => {
   const parameters = { work_mem: 'lots', no_such_parameter: 1, 'my.own': "it's", log_min_duration_statement: -5 }
   const first = await herd.primary('node-1', { parameters })
   assert.equal(await first.ask('SHOW my.own'), "it's")
@@ -160,7 +160,7 @@ test('2.5 values that the server would refuse do not keep it from starting', asy
     assert.ok(first.log.lines.includes(`WARNING ${text}`), text)
 })
 
-test('2.1 configuration outside the data directory, behind a symbolic link, stays where it is', async () => {
+test('2.1 if postgresql.conf is a symbolic link, the agent writes to its target and keeps the link', async () => {
   const first = await herd.primary('node-1')
   const path = join(first.dataDir, 'postgresql.conf')
   const elsewhere = join(first.root, 'real.conf')
@@ -181,7 +181,7 @@ test('2.4 a generated postgresql.conf that was copied without postgresql.base.co
   assert.equal(await readFile(join(first.dataDir, 'postgresql.base.conf'), 'utf8'), '')
 })
 
-test('2.6 access rules are written as configured, and a change of them is a reload', async () => {
+test('2.6 pg_hba.conf and pg_ident.conf are written as configured and reloaded, but a file that hba_file names is left alone', async () => {
   const first = await herd.primary('node-1')
   const rules = ['local all all trust', '# new']
   first.change({ postgresql: { pgHba: rules, pgIdent: ['map a b'] } })
@@ -196,7 +196,7 @@ test('2.6 access rules are written as configured, and a change of them is a relo
   assert.equal(await readFile(join(first.root, 'hba'), 'utf8'), 'local all all trust\n')
 })
 
-test('a change outside the agent that needs a restart is reported once the server has read it', async () => {
+test('an ALTER SYSTEM that needs a restart is reported as a pending restart once the server has reloaded its configuration', async () => {
   const first = await herd.primary('node-1')
   const loaded = async () => {
     first.sql.forgetObservation()
@@ -220,7 +220,7 @@ test('a change outside the agent that needs a restart is reported once the serve
   assert.deepEqual(first.configuration.pendingRestart, pending)
 })
 
-test('after the agent has reloaded a standby, a later cycle asks for pending restarts, so that a failover is not delayed', async () => {
+test('right after it has reloaded a standby, the agent postpones its query for pending restarts, so that a failover is not delayed', async () => {
   const standby = await herd.replicaOf(await herd.primary('node-1'), 'node-2')
   const pending = async () => {
     standby.sql.forgetObservation()
@@ -231,7 +231,7 @@ test('after the agent has reloaded a standby, a later cycle asks for pending res
   standby.postgres.reload()
   const { reloadedAt } = standby.postgres
   assert.ok(reloadedAt !== null)
-  // The reload stays recent, however slow this machine is.
+  // The time of the reload is moved into the future, so that it still counts as recent on a slow machine.
   standby.postgres.reloadedAt = later(reloadedAt, 600_000)
   const isRead = `SELECT count(*)::int FROM pg_settings WHERE pending_restart`
   await until(async () => (await standby.sql.rows(isRead, [], never))?.[0]?.['count'] === 1, 'it was read')
@@ -240,7 +240,7 @@ test('after the agent has reloaded a standby, a later cycle asks for pending res
   await until(async () => (await pending()).includes('shared_buffers'), 'it is noticed')
 })
 
-test('synchronous_standby_names of ALTER SYSTEM is removed by a new agent and before a start, in synchronous mode only', async () => {
+test('in synchronous mode only, a synchronous_standby_names from ALTER SYSTEM is removed after an agent restart and before a server start', async () => {
   const first = await herd.primary('node-1')
   const override = "ALTER SYSTEM SET synchronous_standby_names = 'other'"
   const names = (member: TestMember): Promise<unknown> => member.ask('SHOW synchronous_standby_names')
@@ -258,7 +258,7 @@ test('synchronous_standby_names of ALTER SYSTEM is removed by a new agent and be
   assert.deepEqual([await names(next), await next.ask('SHOW work_mem')], ['b', '9MB'])
 })
 
-test('a primary that reads its settings elsewhere gets synchronous_standby_names through postgresql.auto.conf', async () => {
+test('a primary that was started with another config_file gets synchronous_standby_names through postgresql.auto.conf', async () => {
   const first = await herd.primary('node-1')
   await first.lifecycle.stop({ mode: 'fast', checkpoint: false, limitMs: null }, never)
   first.close()
@@ -275,7 +275,7 @@ test('a primary that reads its settings elsewhere gets synchronous_standby_names
   }
 })
 
-test('a standby that reads its settings elsewhere loses the placeholder that release 5.2 left in postgresql.auto.conf', async () => {
+test('on a standby that was started with another config_file, the agent removes the placeholder standby name that release 5.2 left in postgresql.auto.conf', async () => {
   const first = await herd.primary('node-1')
   const second = await herd.replicaOf(first, 'node-2')
   await second.lifecycle.stop({ mode: 'fast', checkpoint: false, limitMs: null }, never)
@@ -298,7 +298,7 @@ test('a standby that reads its settings elsewhere loses the placeholder that rel
   }
 })
 
-test('in synchronous mode a primary survives the crash of a process although its pg_hba.conf cannot be loaded', async () => {
+test('in synchronous mode a primary recovers from a killed checkpointer without a postmaster restart, even if its pg_hba.conf is invalid', async () => {
   const first = await herd.primary('node-1', { dynamic: { synchronous_mode: true }, postgresql: { pgHba: null } })
   const started = await first.ask('SELECT pg_postmaster_start_time()::text')
   const checkpointer = "SELECT pid FROM pg_stat_activity WHERE backend_type = 'checkpointer'"

@@ -18,9 +18,9 @@ type RecordFilter = Pick<WalQuery, 'resourceManager' | 'onRecord'>
 /**
  * Reads `pg_wal` as recovery would, without changing it.
  *
- * A crash can tear only the last record, because PostgreSQL syncs a segment before it writes the next. So a valid record in a
- * segment after the end shows damage: recovery would stop early and say nothing.
- * @param replayed where the reading begins, such as how far a running standby is; `null`: where recovery of the stopped server begins
+ * A crash can tear only the last record, because PostgreSQL syncs a segment before it writes the next. So a valid record in a segment after the first
+ * unreadable record shows damage: recovery would stop at the unreadable record, without an error.
+ * @param replayed where the reading begins, such as a running standby's replay position; `null`: where recovery of the stopped server begins
  * @returns `null`: it could not be measured, for example because recovery will fetch WAL from an archive
  */
 export async function measureWal(
@@ -28,8 +28,8 @@ export async function measureWal(
   replayed: Lsn | null,
   signal: AbortSignal,
 ): Promise<MeasuredWal | null> {
-  // Whether a RUNNING_XACTS record without subtransaction overflow was read, which a standby needs to open; `null`: no RUNNING_XACTS record was
-  // read.
+  // A standby accepts connections only after a RUNNING_XACTS record without subtransaction overflow. This says whether such a record was read, and is
+  // `null` if there was no RUNNING_XACTS record at all.
   let hasCompleteSnapshot: boolean | null = null
   const onRecord = ({ description }: WalRecord): void => {
     if (description.includes('RUNNING_XACTS')) hasCompleteSnapshot ||= !/subxid ov/.test(description)
@@ -72,7 +72,7 @@ interface ReadWal {
   readonly reader: WalReader
   readonly runs: readonly SegmentRun[]
   readonly end: Lsn
-  /** Where a valid record begins after the end. */
+  /** Where a valid record begins in a segment after `end`, which shows damage; `null`: nowhere. */
   readonly beyond: Lsn | null
 }
 
@@ -89,7 +89,7 @@ async function readToEnd(
   const reader = new WalReader(commands, wal, signal)
   const isStandby = control.clusterState.endsWith('in recovery') || control.clusterState === 'in archive recovery'
   const from = replayed ?? maxLsn(control.redoLsn, isStandby ? control.minRecoveryLsn : null)
-  // With encrypted WAL, or a pg_waldump of another version, finding no record proves nothing.
+  // The last checkpoint record must be readable. Otherwise the WAL may be encrypted, or pg_waldump of another version, and its end cannot be found.
   const [atCheckpoint] = runsFrom(wal, control.checkpointLsn ?? from)
   if (!atCheckpoint || !(await reader.firstRecord(atCheckpoint, atCheckpoint.from))) return null
   const runs = runsFrom(wal, from)
@@ -117,7 +117,7 @@ class WalReader {
       if (run.from > end) break
       const { code, stderr } = await this.#read(run, { from: run.from, ...filter })
       const stop = parseEndOfWal(stderr)
-      // A run without a valid record need not be the end of the WAL: the last part of a timeline may hold only the tail of a record.
+      // A run of segments without a valid record need not be the end of the WAL: the last part of a timeline may hold only the tail of a record.
       if (code === 0 || (stop?.lastValid === null && runs[i + 1]?.from === run.to)) {
         end = run.to
         continue
@@ -129,7 +129,7 @@ class WalReader {
     return end
   }
 
-  /** The last complete record. pg_waldump has to print every record for that, so this goes back only as many segments as it must. */
+  /** Finds the last complete record. pg_waldump has to print every record for that, so the search goes backwards, one segment at a time. */
   async lastRecord(runs: readonly SegmentRun[]): Promise<LastChange | null> {
     for (const run of runs.toReversed())
       for (const { begin } of run.segments.toReversed()) {
