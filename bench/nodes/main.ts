@@ -3,7 +3,7 @@ import { cpus, loadavg, totalmem } from 'node:os'
 import { dirname } from 'node:path'
 import { parseArgs } from 'node:util'
 import { exitAfterOutput } from '../../src/system/exit.ts'
-import { RELEASE_5_2 } from '../../test/harness/checkouts.ts'
+import { PREVIOUS_RELEASE } from '../../test/harness/checkouts.ts'
 import { sleep } from '../../test/harness/wait.ts'
 import { enclose, LOGS, Unsuitable } from '../../test/nodes/enclosure.ts'
 import { FAULTS, type FaultName, targetIn } from '../../test/nodes/faults.ts'
@@ -23,7 +23,7 @@ Needs root and cgroup v1: docs/development/nodes.md.
       --only A,B      default: power-loss,dead-kubelet,drain; all: ${FAULT_NAMES.join(', ')}
       --faults N      instead, a seeded mix of N faults of all kinds
       --seed TEXT     default: 1
-      --takeover      instead, upgrade the operator and then the image of a cluster of commit ${RELEASE_5_2}
+      --takeover      instead, upgrade the operator and then the image of a cluster of commit ${PREVIOUS_RELEASE}
       --mode MODE     ${MODES.join(', ')}; default: synchronous
       --grace S       a silent node is NotReady after S seconds, at least 20; default: Kubernetes' 50
       --out FILE      gets one line for each event; default: bench/results/node-faults.jsonl
@@ -64,7 +64,7 @@ async function main(): Promise<number> {
     say(USAGE)
     return 0
   }
-  const folder = await enclose(run.plan === 'takeover' ? RELEASE_5_2 : undefined)
+  const folder = await enclose(run.plan === 'takeover' ? PREVIOUS_RELEASE : undefined)
   const record = recorder(run)
   say(`starting the lab; its logs are in ${LOGS}`)
   const lab = await startLab(folder, run.grace)

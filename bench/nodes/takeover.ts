@@ -1,9 +1,9 @@
 // A cluster that a release's operator and image have created, taken over by this checkout under writes.
-import { RELEASE_5_2 } from '../../test/harness/checkouts.ts'
+import { PREVIOUS_RELEASE } from '../../test/harness/checkouts.ts'
 import { sleep } from '../../test/harness/wait.ts'
 import { imageOf, releaseIn } from '../../test/nodes/images.ts'
-import { installChart, type Lab } from '../../test/nodes/lab.ts'
-import { conditionOf } from '../../test/nodes/objects.ts'
+import { installChart, type Lab, runFromManual } from '../../test/nodes/lab.ts'
+import type { Pod } from '../../test/nodes/objects.ts'
 import { type Mode, type Outcome, POOLER, Scene } from '../../test/nodes/scene.ts'
 
 /** A slow answer is no error here; the time without writes shows it. */
@@ -19,17 +19,18 @@ export interface Step {
   readonly messages: readonly string[]
 }
 
-/** First only the operator is upgraded, and then the image of the members and poolers. */
+const isNew = (pod: Pod | undefined): boolean => pod?.spec.containers.every(({ image }) => image === imageOf()) === true
+
+/** Follows the manual: first only the operator is upgraded, and then the image of the members and poolers. */
 export async function* takeOver(lab: Lab, folder: string, mode: Mode): AsyncGenerator<Step> {
-  const released = imageOf(RELEASE_5_2)
-  await installChart(releaseIn(folder), released)
+  await installChart(releaseIn(folder), imageOf(PREVIOUS_RELEASE))
   const scene = new Scene(lab, mode)
   await scene.start(DEADLINE_MS, { enableConnectionPooler: true }, releaseIn(folder))
   const application = { table: 'pooled', kept: 0, fresh: 4, deadlineMs: DEADLINE_MS }
   const pooled = await scene.until('the pooler takes clients', () => scene.connect(POOLER, application))
-  const measure = async (step: Step['step'], memberImage: string, isDone: () => boolean): Promise<Step> => {
+  const measure = async (step: Step['step'], commands: RegExp, isDone: () => boolean): Promise<Step> => {
     const [since, before] = [performance.now(), scene.members.map(({ metadata }) => metadata.uid)]
-    await installChart('.', imageOf(), memberImage)
+    await runFromManual('.', commands, imageOf())
     await scene.until(`the ${step} is upgraded`, isDone)
     await scene.settle()
     await sleep(WATCH_MS)
@@ -43,9 +44,6 @@ export async function* takeOver(lab: Lab, folder: string, mode: Mode): AsyncGene
       messages: [...new Set(errors.map(({ message }) => message))],
     }
   }
-  // The release does not know this condition.
-  yield await measure('operator', released, () => conditionOf(scene.view.cluster, 'NodesHealthy') !== undefined)
-  yield await measure('image', imageOf(), () =>
-    scene.view.pods.every(({ spec }) => spec.containers.every(({ image }) => image === imageOf())),
-  )
+  yield await measure('operator', /^helm upgrade .*"image=NEW-IMAGE/m, () => isNew(scene.view.operator))
+  yield await measure('image', /^helm upgrade .*docker_image=NEW-IMAGE/m, () => scene.view.pods.every(isNew))
 }

@@ -1,7 +1,8 @@
 // Four nodes with real kubelets. Node 0 is tainted, and has the control plane, DNS and the clients.
-import { readdirSync } from 'node:fs'
-import { join, resolve } from 'node:path'
+import { readdirSync, readFileSync } from 'node:fs'
+import { join } from 'node:path'
 import { pauseImage } from '../../scripts/provision/node-runtime.ts'
+import { sh } from '../harness/checkouts.ts'
 import { command } from '../harness/shell.ts'
 import { sleep, until } from '../harness/wait.ts'
 import { ControlPlane, kubectl } from './control-plane.ts'
@@ -44,13 +45,17 @@ export async function startLab(folder: string, graceSeconds?: number): Promise<L
   return { plane, workers }
 }
 
-/** Installs or upgrades the operator, as the manual says. */
-export async function installChart(checkout = '.', image = imageOf(), memberImage = image): Promise<void> {
-  const chart = resolve(checkout, 'charts/matriarch-operator')
-  const values = `--set=image=${image},settings.docker_image=${memberImage}`
-  await kubectl(`apply -f ${chart}/crds/definitions.yaml`)
-  const place = [`--namespace=${OPERATOR}`, '--create-namespace']
-  await command(['helm', 'upgrade', '--install', '--skip-crds', OPERATOR, chart, ...place, values])
+/** Installs the operator with the `helm install` command of that checkout's manual. */
+export async function installChart(checkout = '.', image = imageOf()): Promise<void> {
+  await runFromManual(checkout, /^helm install .*--create-namespace/, image)
+}
+
+/** Runs the first block of commands in `docs/operator.md` that matches, with this image in the place of the reader's. */
+export async function runFromManual(checkout: string, block: RegExp, image: string): Promise<void> {
+  const page = readFileSync(join(checkout, 'docs/operator.md'), 'utf8')
+  const script = page.split(/^```.*\n/m).find((text, i) => i % 2 === 1 && block.test(text))
+  if (script === undefined) throw new Error(`docs/operator.md has no commands that match ${block}`)
+  await sh(checkout, script.replace(/(YOUR|NEW)-IMAGE/g, image))
 }
 
 const STORAGE_CLASS = {

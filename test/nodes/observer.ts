@@ -22,10 +22,12 @@ export interface View {
 export class Observer {
   readonly claims: Claim[] = []
   readonly #plane: ControlPlane
+  readonly #namespace: string
   #view: View | Error = new Error('the API server has not answered yet')
 
-  constructor(plane: ControlPlane) {
+  constructor(plane: ControlPlane, namespace: string) {
     this.#plane = plane
+    this.#namespace = namespace
     void this.#run()
   }
 
@@ -47,16 +49,17 @@ export class Observer {
 
   async #poll(): Promise<View> {
     const at = performance.now()
-    const [[cluster], pods, nodes, endpoints, leases] = await Promise.all([
-      this.#plane.list<Postgresql>('/apis/acid.zalan.do/v1/postgresqls'),
-      this.#plane.list<Pod>('/api/v1/pods'),
+    const [[cluster], pods, nodes, endpoints, operators, leases] = await Promise.all([
+      this.#plane.list<Postgresql>(`/apis/acid.zalan.do/v1/namespaces/${this.#namespace}/postgresqls`),
+      this.#plane.list<Pod>(`/api/v1/namespaces/${this.#namespace}/pods`),
       this.#plane.list<Resource>('/api/v1/nodes'),
-      this.#plane.list<Endpoints>('/api/v1/endpoints'),
+      this.#plane.list<Endpoints>(`/api/v1/namespaces/${this.#namespace}/endpoints`),
+      this.#plane.list<Pod>(`/api/v1/namespaces/${OPERATOR}/pods`),
       this.#plane.list<Lease>(`/apis/coordination.k8s.io/v1/namespaces/${OPERATOR}/leases`),
     ])
     const { holderIdentity, renewTime = '', leaseDurationSeconds = 0 } = leases[0]?.spec ?? {}
     const isHeld = Date.now() < Date.parse(renewTime) + leaseDurationSeconds * 1000
-    const operator = pods.find(({ metadata }) => isHeld && metadata.name === holderIdentity)
+    const operator = operators.find(({ metadata }) => isHeld && metadata.name === holderIdentity)
     return { at, cluster, pods, nodes, endpoints, operator }
   }
 }

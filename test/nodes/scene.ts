@@ -35,6 +35,7 @@ export interface Outcome {
 
 export class Scene {
   readonly lab: Lab
+  readonly namespace: string
   readonly #mode: Mode
   readonly #observer: Observer
   /**
@@ -44,10 +45,11 @@ export class Scene {
   #clients: Clients | null = null
 
   /** @param lab a lab in which the operator is installed */
-  constructor(lab: Lab, mode: Mode) {
+  constructor(lab: Lab, mode: Mode, namespace = 'default') {
     this.lab = lab
+    this.namespace = namespace
     this.#mode = mode
-    this.#observer = new Observer(lab.plane)
+    this.#observer = new Observer(lab.plane, namespace)
   }
 
   /** @param more fields of the manifest's `spec` @param checkout the checkout whose example manifest is used */
@@ -60,7 +62,7 @@ export class Scene {
       dynamicConfig: { ...manifest.spec.patroni?.dynamicConfig, fast_failover: true },
     }
     const spec = { ...manifest.spec, postgresql: { version: '15' }, patroni, ...more }
-    await kubectl('apply -f -', JSON.stringify({ ...manifest, spec }))
+    await kubectl(`apply -n ${this.namespace} -f -`, JSON.stringify({ ...manifest, spec }))
     await this.settle()
     this.#clients = await this.connect(CLUSTER, { table: 'written', kept: 8, fresh: 2, deadlineMs })
     await this.writes()
@@ -139,8 +141,8 @@ export class Scene {
 
   async address(service: string, user: string, database: string): Promise<ServerAddress> {
     const { plane } = this.lab
-    const { spec } = await plane.get<Service>(`/api/v1/namespaces/default/services/${service}`)
-    const secret = `/api/v1/namespaces/default/secrets/${user}.${CLUSTER}.credentials.postgresql.acid.zalan.do`
+    const { spec } = await plane.get<Service>(`/api/v1/namespaces/${this.namespace}/services/${service}`)
+    const secret = `/api/v1/namespaces/${this.namespace}/secrets/${user}.${CLUSTER}.credentials.postgresql.acid.zalan.do`
     const { data } = await plane.get<{ data: { password: string } }>(secret)
     const password = Buffer.from(data.password, 'base64').toString()
     return { host: spec.clusterIP ?? '', port: 5432, user, password, database, requiresTls: true }
@@ -186,7 +188,8 @@ export class Scene {
   async #confirm(primary: Pod): Promise<void> {
     const streaming = "SELECT sync_state FROM pg_stat_replication WHERE state = 'streaming'"
     const standbys = await query(await this.address(CLUSTER, 'postgres', 'postgres'), streaming)
-    if (standbys.length !== 2) throw new Error(`${standbys.length} standbys stream`)
+    if (standbys.length !== this.members.length - 1) throw new Error(`${standbys.length} standbys stream`)
+    if (standbys.length === 0) return
     if (this.#mode !== 'asynchronous' && !standbys.some((one) => one['sync_state'] === 'sync'))
       throw new Error('no standby is synchronous')
     const { fast_failover: state } = JSON.parse(

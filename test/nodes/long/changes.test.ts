@@ -1,66 +1,112 @@
-// Changes of the manifest that cannot work, with real kubelets and a writer.
+// Changes of the manifest that cannot work, with real kubelets and a writer. A cluster of three and a single member get them side by side.
 import assert from 'node:assert/strict'
-import { after, before, test } from 'node:test'
+import { after, before, describe, type TestContext, test } from 'node:test'
 import { hasCgroupV1 } from '../../../scripts/provision/node-runtime.ts'
+import { command } from '../../harness/shell.ts'
 import { kubectl } from '../control-plane.ts'
 import { enclose } from '../enclosure.ts'
-import { installChart, startLab } from '../lab.ts'
-import { conditionOf, holds } from '../objects.ts'
+import { imageOf } from '../images.ts'
+import { installChart, type Lab, startLab } from '../lab.ts'
+import { conditionOf } from '../objects.ts'
 import { CLUSTER } from '../observer.ts'
-import { Scene } from '../scene.ts'
+import { type Outcome, Scene } from '../scene.ts'
 
 const DEADLINE_MS = 30_000
 const memory = (limit: string): object => ({ resources: { limits: { memory: limit } } })
 const cpu = (request: string): object => ({ resources: { requests: { cpu: request } } })
+const FAILING = [{ name: 'failing', image: imageOf(), command: ['false'], ...memory('64Mi') }]
 
-/** Each row has the change, its revert, and Kubernetes' reason. */
-const CHANGES: Readonly<Record<string, readonly [object, object, RegExp]>> = {
-  'memory beyond the quota': [memory('8Gi'), memory('1Gi'), /exceeded quota/],
+type Change = readonly [broken: object, revert: object, reason: RegExp]
+
+const FORESEEABLE: Readonly<Record<string, Change>> = {
+  'memory beyond the quota': [memory('16Gi'), memory('1Gi'), /exceeded quota/],
   'more CPU than a node has': [cpu('500'), cpu('500m'), /Insufficient cpu/],
   'a selector that no node matches': [{ nodeSelector: { disk: 'none' } }, { nodeSelector: null }, /didn't match/],
-  'an image that cannot be pulled': [{ dockerImage: 'registry.invalid/none:1' }, { dockerImage: null }, /Image/],
+  'an image that cannot be pulled': [{ dockerImage: 'localhost/none:1' }, { dockerImage: null }, /Image.*none:1/],
   'a missing Secret': [{ envFrom: [{ secretRef: { name: 'none' } }] }, { envFrom: null }, /"none" not found/],
   'a missing priority class': [{ podPriorityClassName: 'none' }, { podPriorityClassName: null }, /no PriorityClass/],
 }
 
+/** Only a new member pod shows that these fail. */
+const UNFORESEEABLE: Readonly<Record<string, Change>> = {
+  'an init container that fails': [{ initContainers: FAILING }, { initContainers: null }, /container.failing/],
+  'a sidecar that crashes': [{ sidecars: FAILING }, { sidecars: null }, /container.failing/],
+}
+
 const skip = !hasCgroupV1() && 'this machine has no cgroup v1'
 const folder = skip ? null : await enclose()
-let scene: Scene
 
-before(async () => {
-  if (folder === null) return
-  const lab = await startLab(folder)
-  await installChart()
-  scene = new Scene(lab, 'asynchronous')
-  await scene.start(DEADLINE_MS)
-  await kubectl('create quota compute --hard=limits.memory=6Gi')
-})
+async function breakAndRevert(
+  scene: Scene,
+  [broken, revert, reason]: Change,
+  t: TestContext,
+): Promise<Outcome & { readonly replaced: number }> {
+  const change = (spec: object): Promise<string> =>
+    command([
+      'kubectl',
+      'patch',
+      '-n',
+      scene.namespace,
+      `postgresql/${CLUSTER}`,
+      '--type=merge',
+      '-p',
+      JSON.stringify({ spec }),
+    ])
+  await scene.settle()
+  const [since, old] = [performance.now(), scene.members.map(({ metadata }) => metadata.uid)]
+  const seconds = (from: number): string => ((performance.now() - from) / 1000).toFixed(1)
+  await change(broken)
+  try {
+    await scene.until('the change has failed', () =>
+      reason.test(conditionOf(scene.view.cluster, 'Reconciled')?.message ?? ''),
+    )
+    const warning = new RegExp(`UpdateFailed .*${reason.source}`)
+    await scene.until('a Warning has the reason', async () =>
+      warning.test(await kubectl(`events -n ${scene.namespace} --for=postgresql/${CLUSTER} --types=Warning`)),
+    )
+    t.diagnostic(`reported after ${seconds(since)} s: ${conditionOf(scene.view.cluster, 'Reconciled')?.message}`)
+  } finally {
+    await change(revert)
+  }
+  const reverted = performance.now()
+  await scene.settle()
+  await scene.writes()
+  t.diagnostic(`healed after ${seconds(reverted)} s`)
+  await scene.until('no trial pod is left', () => scene.view.pods.length === old.length)
+  const outcome = await scene.outcome(since)
+  t.diagnostic(JSON.stringify(outcome))
+  return { ...outcome, replaced: scene.members.filter(({ metadata }) => !old.includes(metadata.uid)).length }
+}
 
-after(() => folder === null || scene.clients.stop())
+describe('a change that cannot work is reported, and its revert heals it', { skip, concurrency: true }, () => {
+  let lab: Lab
+  before(async () => {
+    lab = await startLab(folder ?? '')
+    await installChart()
+  })
 
-const change = (spec: object): Promise<string> =>
-  kubectl(`patch postgresql ${CLUSTER} --type=merge -p ${JSON.stringify({ spec })}`)
-const uids = (): string[] => scene.members.map(({ metadata }) => metadata.uid)
+  for (const [namespace, numberOfInstances] of Object.entries({ three: 3, one: 1 }))
+    describe(`members: ${namespace}`, { concurrency: 1 }, () => {
+      let scene: Scene
+      before(async () => {
+        await kubectl(`create namespace ${namespace}`)
+        scene = new Scene(lab, 'asynchronous', namespace)
+        await scene.start(DEADLINE_MS, { numberOfInstances })
+        await kubectl(`create -n ${namespace} quota compute --hard=limits.memory=12Gi`)
+      })
+      after(() => scene.clients.stop())
 
-for (const members of [3, 1])
-  for (const [title, [broken, revert, reason]] of Object.entries(CHANGES))
-    test(`${title}: with ${members} members no pod is replaced, and reverting the change makes the cluster Ready again`, {
-      skip,
-    }, async (t) => {
-      const isReady = (): boolean => holds(scene.view.cluster, 'Ready') && scene.members.length === members
-      await change({ numberOfInstances: members })
-      await scene.until(`${members} members are ready`, isReady)
-      await scene.writes()
-      const [since, old] = [performance.now(), uids()]
-      await change(broken)
-      await scene.until('the change has failed', () =>
-        reason.test(conditionOf(scene.view.cluster, 'Reconciled')?.message ?? ''),
-      )
-      t.diagnostic(`reported after ${Math.round((performance.now() - since) / 1000)} s`)
-      assert.match(await kubectl(`events --for=postgresql/${CLUSTER} --types=Warning`), reason)
-      await change(revert)
-      await scene.until('the cluster is ready again', isReady)
-      await scene.writes()
-      const { errors, lost } = await scene.outcome(since)
-      assert.deepEqual({ errors, lost, uids: uids() }, { errors: 0, lost: 0, uids: old })
+      for (const [title, change] of Object.entries(FORESEEABLE))
+        test(`${title}: no pod is replaced, and no client notices`, async (t) => {
+          const { errors, lost, replaced } = await breakAndRevert(scene, change, t)
+          assert.deepEqual({ errors, lost, replaced }, { errors: 0, lost: 0, replaced: 0 })
+        })
+
+      for (const [title, change] of Object.entries(UNFORESEEABLE))
+        test(`${title}: the rolling update stops at the first pod`, async (t) => {
+          const { errors, lost, replaced, promotions } = await breakAndRevert(scene, change, t)
+          assert.deepEqual({ lost, replaced }, { lost: 0, replaced: 1 })
+          if (numberOfInstances > 1) assert.deepEqual({ errors, promotions }, { errors: 0, promotions: 0 })
+        })
     })
+})
