@@ -14,7 +14,7 @@ import { type NodeFacts, readNode } from './core/nodes.ts'
 import { heldAs } from './core/objects/budgets.ts'
 import { hasRestTls } from './core/objects/connections.ts'
 import { type ListedProblem, listedProblems } from './core/problems.ts'
-import { podTrouble } from './core/steps/pod-trouble.ts'
+import { podTrouble, recentCrash } from './core/steps/pod-trouble.ts'
 import type { WaitingMember } from './core/steps/restart-order.ts'
 import type { Member, Pod } from './core/steps/rollout.ts'
 import { type WriteVerdict, writeVerdict } from './core/writable.ts'
@@ -95,7 +95,11 @@ export async function observe(
   const read = (node: JsonObject): NodeFacts => readNode(node, settings, clock.wallMs(), workedMs)
   const { nodes, unreadNodes } = await readNodes(api, items, read, budget)
   const pods = items
-    .map((item) => ({ ...readPod(item, manifest.name, revisions, nodes), heldAs: heldAs(item, settings) }))
+    .map((item) => ({
+      ...readPod(item, manifest.name, revisions, nodes),
+      heldAs: heldAs(item, settings),
+      recentCrash: recentCrash(item, clock.wallMs()),
+    }))
     .filter(({ ordinal }) => ordinal >= 0)
     .sort((a, b) => a.ordinal - b.ordinal)
   // Ready pods are asked first, because one that is not ready may be cut off and answer late or with a stale view.

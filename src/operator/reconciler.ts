@@ -386,7 +386,7 @@ async function keepParts(
   )
   // SQL can hang for minutes, so it is skipped while the leader has to leave a drained node. For the same reason, volumes are expanded before any of
   // this SQL runs.
-  const isDraining = drainStep(members).kind === 'switchover'
+  const isDraining = drainStep({ ...members, protects: ofBudgets.protects }).kind === 'switchover'
   const areCurrent = set.revision !== null && seen.pods.every(({ isCurrent }) => isCurrent)
   const hasNewPassword = isDraining ? false : await applySystemPasswords(scope, seen, applied, state.system, areCurrent)
   if (hasNewPassword === true) return 'new password'
@@ -424,12 +424,13 @@ function rolloutStep(
   wanted: number,
   { set, stoppedWith }: Foundation,
   members: Members,
-  { hold, isSpreading }: Parts,
+  { hold, isSpreading, protects }: Parts,
   { restarts, isSettling }: JudgedRestarts,
 ): RolloutStep {
   if (set.revision === null) return { kind: 'wait', reason: 'Kubernetes has not observed the new template yet' }
   const { replicas } = set
-  return nextStep({ ...members, wanted, replicas, stoppedWith, hold, restarts, isSpreading: isSpreading || isSettling })
+  const facts = { ...members, wanted, replicas, stoppedWith, hold, protects, restarts }
+  return nextStep({ ...facts, isSpreading: isSpreading || isSettling })
 }
 
 /** Performs the step, and records a restart or a failure in the status. @returns whether it succeeded */

@@ -45,6 +45,13 @@ test('a replacement pod that does not run makes the cluster UpdateFailed after a
   )
 })
 
+test('the only member gets longer to start than to crash', () => {
+  const starting = { isDown: true, activity: REFUSED }
+  const crashed = { isDown: true, activity: { ...REFUSED, hasCrashed: true } }
+  assert.equal(words('Updating', [0, starting], [99, starting], [100, starting]), 'Updating Updating UpdateFailed')
+  assert.equal(words('Updating', [0, starting], [59, crashed], [60, crashed]), 'Updating Updating UpdateFailed')
+})
+
 test("a cluster stays Updating during a long copy of a member's data, and that time does not count toward the deadline for a pod that is stuck later", () => {
   const [copy, stuck] = [{ activity: FOR_POD }, { activity: REFUSED }]
   assert.equal(words('Updating', [0, stuck], [9, copy], [9000, copy], [9001, stuck]), 'Updating '.repeat(4).trim())

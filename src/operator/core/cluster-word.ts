@@ -47,9 +47,9 @@ export function judgeWord(facts: WordFacts, nowIso: string): JudgedWord {
     const word = hasFailed ? 'CreateFailed' : activity === null && !isDown ? 'Running' : 'Creating'
     return { word, stalledSince: null, isOverdue: false }
   }
-  // The timer of an outage has run since the old server stopped. So an outage always gets the limit `START_MS`, even if what the operator now waits
-  // for has a shorter limit.
-  const patienceMs = isDown ? START_MS : (wait?.patienceMs ?? null)
+  // The timer of an outage has run since the old server stopped. So an outage gets the limit `START_MS`, even if what the operator now waits
+  // for has a shorter limit, unless the new pod has crashed.
+  const patienceMs = isDown && !wait?.hasCrashed ? START_MS : (wait?.patienceMs ?? null)
   // Each step, such as the replacement of a pod after a revert, restarts the timer.
   const stalledSince = patienceMs === null || activity === 'step' ? null : textAt(previous, 'stalledSince') || nowIso
   const isOverdue = Date.parse(nowIso) - Date.parse(stalledSince ?? nowIso) >= (patienceMs ?? Number.POSITIVE_INFINITY)

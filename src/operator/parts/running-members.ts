@@ -9,7 +9,7 @@ import { isInWindow, readWindows } from '../core/manifest/windows.ts'
 import { agentsSecret, appliedSecret, labelsOf } from '../core/names.ts'
 import { isNotReady } from '../core/nodes.ts'
 import { nodesCondition } from '../core/nodes-condition.ts'
-import { leaderBudget, standbyBudgetName } from '../core/objects/budgets.ts'
+import { leaderBudget, type Protection, standbyBudgetName } from '../core/objects/budgets.ts'
 import { listOf } from '../core/settings.ts'
 import { membersStatus } from '../core/status.ts'
 import { drainStep, isEvictable, type RolloutStep } from '../core/steps/rollout.ts'
@@ -58,7 +58,6 @@ export async function serveRunningMembers(
     ? readWindows(new FieldReader(mapAt(object, 'spec'), 'spec'), listOf(settings.maintenance_windows))
     : []
   const isDue = isInWindow(windows, clock.wallMs())
-  const step = stepOf(seen, isDue)
   if (seen.pods.length === 1 && settings.enable_pod_disruption_budget) {
     const minAvailable = isEvictable({ ...seen, isInWindow: isDue }) ? 0 : 1
     const reference = { ...BUDGET, namespace, name: leaderBudget(name, settings) }
@@ -69,6 +68,7 @@ export async function serveRunningMembers(
   const ofStandby = await api.get({ ...BUDGET, namespace, name: standbyBudgetName(name) }, budget)
   const protects =
     ofStandby.kind === 'done' ? 'leader and standby' : settings.enable_pod_disruption_budget ? 'leader' : 'nothing'
+  const step = stepOf(seen, isDue, protects)
   const nodes = nodesCondition({ ...seen, isSynchronous: isSynchronous(seen), isInWindow: isDue, protects })
   await report.tell(
     (previous, now) => membersStatus({ ...seen, step, nodes }, seen.pods.length, previous, now),
@@ -85,10 +85,10 @@ export async function serveRunningMembers(
 }
 
 /** Decides by the cluster's dynamic configuration, because the manifest may be invalid. */
-function stepOf(seen: Observation, isInWindow: boolean): RolloutStep {
+function stepOf(seen: Observation, isInWindow: boolean, protects: Protection): RolloutStep {
   const { configuration, pods } = seen
   if (!configuration) return { kind: 'nothing' }
-  const step = drainStep({ ...seen, isSynchronous: isSynchronous(seen), isInWindow })
+  const step = drainStep({ ...seen, isSynchronous: isSynchronous(seen), isInWindow, protects })
   const record = inPlaceRecordOf(configuration)
   return !record || isOver(record) || mayGoOn(step, record, pods.length) ? step : { kind: 'nothing' }
 }

@@ -10,14 +10,38 @@ export function podTrouble(pod: JsonObject): string | null {
   const unscheduled = listAt(pod, 'status', 'conditions').filter(
     (one) => textAt(one, 'type') === 'PodScheduled' && textAt(one, 'status') === 'False',
   )
-  const waiting = ['initContainerStatuses', 'containerStatuses']
-    .flatMap((key) => listAt(pod, 'status', key))
-    .map((container) => {
-      const state = valueAt(container, 'state', 'waiting')
-      const error = state && lastError(textAt(container, 'lastState', 'terminated', 'message'))
-      return error ? `${textAt(state, 'reason')}: ${error}` : words(state)
-    })
+  const waiting = containersIn(pod).map((container) => {
+    const state = valueAt(container, 'state', 'waiting')
+    const ending = valueAt(container, 'state', 'terminated')
+    // A kubelet reports a crash loop as `terminated` and `waiting` in turn. Both get one text, because each new text would cause an Event.
+    if (ending && valueAt(ending, 'exitCode') !== 0) return crashText(container, ending)
+    const last = valueAt(container, 'lastState', 'terminated')
+    return last && textAt(state, 'reason') === 'CrashLoopBackOff' ? crashText(container, last) : words(state)
+  })
   return [...unscheduled.map(words), ...waiting].find(Boolean) ?? null
+}
+
+/** A restarted container has to run for this long before it counts as working. */
+const STEADY_MS = 30_000
+
+/** Describes the crash of a container that has only just been restarted. Between two crashes its pod is ready and shows no error. */
+export function recentCrash(pod: JsonObject, nowMs: number): string | null {
+  const crashed = containersIn(pod).find(
+    (one) =>
+      valueAt(one, 'lastState', 'terminated') &&
+      nowMs - Date.parse(textAt(one, 'state', 'running', 'startedAt')) < STEADY_MS,
+  )
+  return crashed ? crashText(crashed, valueAt(crashed, 'lastState', 'terminated')) : null
+}
+
+function containersIn(pod: JsonObject): readonly Json[] {
+  return ['initContainerStatuses', 'containerStatuses'].flatMap((key) => listAt(pod, 'status', key))
+}
+
+function crashText(container: Json, ending: Json | undefined): string {
+  const how = [textAt(ending, 'reason'), `exit code ${Number(valueAt(ending, 'exitCode'))}`].filter(Boolean).join(', ')
+  const error = lastError(textAt(ending, 'message'))
+  return `container ${textAt(container, 'name')} has ended (${how})${error && `: ${error}`}`
 }
 
 /** Picks the last error of PostgreSQL or the image from the end of a container's log, or else the last line. */

@@ -57,7 +57,11 @@ test('the wait for an old pooler is overdue a minute after its grace period', ()
 test('the status quotes a parameter that the PgBouncer of a new pod does not know', () => {
   const message =
     'UTC [7] ERROR unknown parameter: pgbouncer/max_db_client_connections\nUTC [7] FATAL cannot load config file\n'
-  const container = { state: { waiting: { reason: 'CrashLoopBackOff' } }, lastState: { terminated: { message } } }
+  const lastState = { terminated: { exitCode: 1, message } }
+  const container = { name: 'pooler', state: { waiting: { reason: 'CrashLoopBackOff' } }, lastState }
   const { reason } = poolerRollout(deployment({}), [{ status: { containerStatuses: [container] } }])
-  assert.match(reason, /CrashLoopBackOff: ERROR unknown parameter: pgbouncer\/max_db_client_connections$/)
+  assert.match(
+    reason,
+    /container pooler has ended \(exit code 1\): ERROR unknown parameter: pgbouncer\/max_db_client_connections$/,
+  )
 })

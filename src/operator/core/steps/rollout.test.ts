@@ -183,6 +183,27 @@ test('the leader leaves a drained node although another pod finds no room', () =
   assert.equal(step({ pods: [pod(0), ...others], members }), 'wait: pod db-2 does not run: Unschedulable')
 })
 
+test('a rolling update does not go on while a new pod is ready only between two crashes', () => {
+  const shaky = { recentCrash: 'container log has ended' }
+  const wait = 'wait: pod db-2 has to keep running first: container log has ended'
+  assert.equal(step({ pods: [pod(0, old), pod(1, old), pod(2, shaky)] }), wait)
+  assert.equal(step({ pods: [pod(0, old), pod(1), pod(2, shaky)] }), wait)
+  assert.equal(step({ pods: [pod(0, old), pod(1), pod(2, { ...old, ...shaky })] }), 'replace db-2')
+  assert.equal(nextStep(facts({ pods: [pod(0), pod(1), pod(2, shaky)] })).kind, 'nothing')
+})
+
+test('in strict mode the leader leaves a drained node only when its successor will have a standby', () => {
+  const pods = [pod(0, { mustMove: true }), pod(1), pod(2)]
+  const [leader, standby] = [member(0), member(1, { isSynchronous: true })]
+  const strict = { protects: 'leader and standby', isSynchronous: true, pods } as const
+  const starting = [leader, standby, member(2, { isHealthy: false })]
+  const streaming = [leader, standby, member(2)]
+  assert.equal(step({ ...strict, members: starting }), 'wait: member db-2 does not stream yet')
+  assert.match(step({ ...strict, members: streaming, pods: pods.with(2, pod(2, { isEnding: true })) }), /^wait/)
+  assert.equal(step({ ...strict, members: streaming }), 'db-0 to db-1')
+  assert.equal(step({ ...strict, members: starting, protects: 'leader' }), 'db-0 to db-1')
+})
+
 test('a cluster shrinks in stages if both the leader and its synchronous standby have to go', () => {
   const members = [member(0, { isLeader: false }), member(1, { isLeader: true }), member(2, { isSynchronous: true })]
   assert.deepEqual(nextStep(facts({ wanted: 1, isSynchronous: true, members })), { kind: 'scale', to: 2 })

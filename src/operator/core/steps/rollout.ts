@@ -1,4 +1,5 @@
 import { isNotReady, type NodeFacts } from '../nodes.ts'
+import type { Protection } from '../objects/budgets.ts'
 import { nextRestart, type WaitingMember } from './restart-order.ts'
 
 /** Describes one member pod as Kubernetes reports it. */
@@ -23,6 +24,8 @@ export interface Pod {
   /** Why Kubernetes does not run it. */
   readonly trouble: string | null
   readonly hasRestarted?: boolean
+  /** How a container has ended that was restarted a moment ago. */
+  readonly recentCrash?: string | null
 }
 
 /** A member as the agents see it (`GET /cluster`). */
@@ -66,6 +69,8 @@ export interface RolloutFacts {
   readonly members: readonly Member[] | null
   /** In synchronous mode, only a synchronous standby can take over without losing commits. */
   readonly isSynchronous: boolean
+  /** Which members the disruption budgets keep from eviction. */
+  readonly protects?: Protection
   readonly restarts: readonly WaitingMember[]
   /** The dynamic configuration has just changed, so `restarts` may still lack members. */
   readonly isSpreading: boolean
@@ -86,6 +91,8 @@ export interface Wait {
   readonly patienceMs?: number
   /** The operator waits because a pod or its member does not work. Any other wait is a normal part of a change. */
   readonly isForPods?: boolean
+  /** A container of that pod has crashed, so the pod is not merely slow to start. */
+  readonly hasCrashed?: boolean
 }
 
 /** A pod that Kubernetes refuses to run is a failure after this time. The operator goes on by itself if it runs later. */
@@ -144,7 +151,10 @@ function waitForPod({ name, nodeName, node }: Pod): Wait {
   return { ...forPods(`${reason}, which is not ready. ${advice}`), isOverdue: true }
 }
 
-export type DrainFacts = Pick<RolloutFacts, 'pods' | 'members' | 'isSynchronous' | 'isPaused' | 'isInWindow'>
+export type DrainFacts = Pick<
+  RolloutFacts,
+  'pods' | 'members' | 'isSynchronous' | 'protects' | 'isPaused' | 'isInWindow'
+>
 
 /**
  * Moves the leader off a drained or lost node. It does not wait for the whole cluster to be healthy, because the drain is blocked meanwhile and a
@@ -161,7 +171,15 @@ export function drainStep(facts: DrainFacts): RolloutStep {
     if (step.kind === 'switchover') return step
   }
   const isDue = pod?.mustMove && !pod.isEnding && !isPaused && isInWindow
-  return isDue ? handOver(facts, pod, pods, DRAINED) : { kind: 'nothing' }
+  if (!isDue) return { kind: 'nothing' }
+  // The drain evicts the former leader as soon as it has stepped down. In strict mode the new leader then needs a third member to commit.
+  const standbys = pods.filter((one) => one !== pod && !one.isEnding && isHealthy(facts, one.name))
+  if (facts.protects === 'leader and standby' && standbys.length === 1)
+    return {
+      kind: 'wait',
+      reason: `a second replica has to stream first, or ${standbys[0]?.name} could not commit as the leader`,
+    }
+  return handOver(facts, pod, pods, DRAINED)
 }
 
 /**
@@ -201,6 +219,9 @@ function renew(facts: RolloutFacts, leaderPod: Pod | undefined): RolloutStep {
   if (obstacle !== null) return obstacle
   if (!leaderPod) return forPods('no member is the leader')
   if (facts.hold) return facts.hold
+  const shaky = pods.find(({ isCurrent, recentCrash }) => isCurrent && recentCrash)
+  if (shaky && pods.some(({ isCurrent }) => !isCurrent))
+    return forPods(`pod ${shaky.name} has to keep running first: ${shaky.recentCrash}`, START_MS)
   const [next] = outdated.sort((a, b) => lagOf(facts, b.name) - lagOf(facts, a.name) || b.ordinal - a.ordinal)
   if (next) return { kind: 'replace', pod: next, reason: OUTDATED }
   if (leaderPod.isCurrent && !leaderPod.mustMove) return restart(facts)
@@ -279,7 +300,10 @@ function waitForSlots(from: Pod, { name, unreadySlots = [], areSlotsOverdue = fa
 /** Explains why not all of these pods run, stream and have caught up. It returns `null` if they do. */
 function missing(facts: RolloutFacts, pods: readonly Pod[]): Wait | null {
   const stuck = pods.find(({ trouble }) => trouble !== null)
-  if (stuck) return forPods(`pod ${stuck.name} does not run: ${stuck.trouble}`, patienceWith(stuck))
+  if (stuck) {
+    const wait = forPods(`pod ${stuck.name} does not run: ${stuck.trouble}`, patienceWith(stuck))
+    return stuck.hasRestarted ? { ...wait, hasCrashed: true } : wait
+  }
   if (facts.members === null) return forPods('no agent answers', START_MS)
   const absent = pods.find(({ name }) => !isHealthy(facts, name))
   const problem = facts.members.find(({ name }) => name === absent?.name)?.problem
@@ -301,7 +325,7 @@ function patienceWith({ trouble, hasRestarted }: Pod): number | undefined {
   return trouble === 'ContainerCreating' ? START_MS : REFUSAL_MS
 }
 
-function isHealthy({ members }: RolloutFacts, name: string): boolean {
+function isHealthy({ members }: Pick<RolloutFacts, 'members'>, name: string): boolean {
   return members?.find((member) => member.name === name)?.isHealthy ?? false
 }
 
