@@ -1,4 +1,5 @@
 /** Interprets the answer of one server of the partner site. This module is pure. */
+import { clusterTimeline, isPassedOver } from '../../cluster/keys/history.ts'
 import { movedOn } from '../../cluster/partner-moved-on.ts'
 import { hasLeftFirst, type OwnHistory, takeoverBy } from '../../cluster/partner-site.ts'
 import type { Timeline } from '../../cluster/wal/timeline.ts'
@@ -52,12 +53,8 @@ export function findingOf(answer: Answer, own: OwnSite): Omit<Finding, 'address'
       : { kind: 'primary', text: 'is a primary' }
   }
   if (source.kind === 'in-recovery') {
-    // A promoted partner has only standbys during its own failover, so a standby on a later timeline is suspect. It is not suspect if this site
-    // has reserved that timeline, because the standby may then have followed this site's last promotion.
-    const fork = history && history.timeline > own.reserved ? takeoverBy(history, own) : null
-    return fork
-      ? { kind: 'suspect', text: `is a standby, but has left timeline ${fork.timeline} of this site` }
-      : { kind: 'standby', text: 'is a standby' }
+    const sign = history && signOfPromotion(history, own)
+    return sign ? { kind: 'suspect', text: `is a standby, but ${sign}` } : { kind: 'standby', text: 'is a standby' }
   }
   if (isTurnedAway(answer)) {
     const isHarmless = history !== null && proofIn(history, own) === null && !hasLeftFirst(history, own, own.followed)
@@ -67,6 +64,20 @@ export function findingOf(answer: Answer, own: OwnSite): Omit<Finding, 'address'
   return answer.acceptsConnections
     ? { kind: 'slow', text: 'accepts connections, but has not said whether it is a primary' }
     : { kind: 'absent', text: 'does not answer' }
+}
+
+/**
+ * A promoted partner has only standbys during its own failover, so a standby is suspect if its timeline was not created by this site.
+ * A timeline that this site has reserved or passed over shows nothing, because the standby may have followed a promotion that this site then lost.
+ */
+function signOfPromotion(standby: ServerHistory, own: OwnSite): string | null {
+  const isLater = standby.timeline > own.reserved
+  const fork = isLater ? takeoverBy(standby, own) : null
+  if (fork) return `has left timeline ${fork.timeline} of this site`
+  const isNumberUsed =
+    standby.timeline <= clusterTimeline(own.recorded) && !isPassedOver(own.recorded, standby.timeline)
+  const isForeign = (isLater || isNumberUsed) && hasLeftFirst(standby, own, own.followed)
+  return isForeign ? "is on a timeline that began before this site's" : null
 }
 
 function proofIn(server: Parameters<typeof takeoverBy>[0], own: OwnSite): string | null {

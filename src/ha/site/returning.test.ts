@@ -323,6 +323,18 @@ test('a partner that has only standbys, on a later timeline, keeps this site dow
   assert.deepEqual([await isClosed(following), codes(following)], [false, []])
 })
 
+test("a partner that has only standbys keeps this site down if they left the old timeline before this site's last failover, unless this site may have created and abandoned their timeline", async () => {
+  const beside = (recorded: readonly unknown[]): Promise<readonly unknown[]> => {
+    const s = withHistory(refusedBy({ kind: 'in-recovery' }), '1\t0/100\tpromoted')
+    s.keys.set('history', JSON.stringify(recorded))
+    s.keys.set('status', JSON.stringify({ optime: 0x200, timeline: recorded.length + 1 }))
+    return problemsAfterCycle(s)
+  }
+  const failover = [1, 0x200, 'promoted']
+  assert.deepEqual(await beside([failover]), [true, 'site_held'])
+  assert.deepEqual(await beside([failover, [2, 0x200, 'passed over, the number may be in use elsewhere']]), [false])
+})
+
 test('a member that suspects a promotion starts if another member runs a standby, unless that member suspects one too', async () => {
   const [running, byHand] = [refusedBy(), refusedBy()]
   for (const s of [running, byHand]) assert.ok(await isClosed(s))

@@ -207,7 +207,7 @@ class Round {
   #excuseUnansweredStarts(): void {
     const { scheduler, store } = this.#site
     // A standby of the partner reveals the promotion only if its timeline is later than this site's last one, and continues it. After a failover that
-    // the partner never saw, no timeline of the partner does.
+    // the partner never saw, a standby reveals it only if the partner's fork is the earlier one, which this check does not work out.
     const reserved = this.#hasUnseenFailover ? Infinity : (viewFromKeys(store.tree.keys).status.timeline ?? 1)
     const passwords = serversOf(this.#site)[0]?.passwords
     const canTell = (): boolean =>
