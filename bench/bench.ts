@@ -21,7 +21,7 @@ import { startRouter } from './router.ts'
 import type { Figures } from './run.ts'
 
 export const HEAL_MS = 180_000
-/** Each look logs in at several servers, which takes CPU time from the cluster. */
+/** The pause between two polls of the cluster. Each poll logs in at several servers, which takes CPU time from them. */
 const LOOK_MS = 250
 
 export interface BenchOptions {
@@ -116,7 +116,7 @@ export class Bench {
     const patroni = agent === 'patroni' ? new Patroni(cluster, patroniVersion) : null
     for (const member of cluster.members) patroni?.assign(member, 'patroni')
     const startedAt = performance.now()
-    // The members of `init` agree among all of them which one creates the cluster.
+    // Members that `matriarch init` has configured must all be running before they agree on which one creates the cluster.
     const first = this.#world && !patroni ? cluster.members.length : cluster.store.membersNeeded
     for (const member of cluster.members.slice(0, first)) await member.start()
     const primary = await slowly('a primary', () => cluster.writable(0))
@@ -178,7 +178,7 @@ export class Bench {
   }
 }
 
-/** Like `until`, with a pause between two looks. */
+/** Like `until`, with a pause of `LOOK_MS` between two polls. */
 export function slowly<T>(what: string, probe: () => Promise<T | false>): Promise<T> {
   let isFirst = true
   return until(what, HEAL_MS, async () => {
@@ -188,7 +188,7 @@ export function slowly<T>(what: string, probe: () => Promise<T | false>): Promis
   })
 }
 
-/** Changes the files of `init` for the benchmark. Patroni gets the same ones, with etcd in place of our Raft. */
+/** Adapts the configuration that `matriarch init` wrote to the benchmark. Patroni gets the same, with etcd in place of the built-in Raft. */
 async function adapt(
   cluster: Cluster,
   member: Member,
@@ -200,7 +200,7 @@ async function adapt(
   Object.assign(dynamicConfigOf(member), settings)
   // The lab keeps dynamic shared memory in the data directory, where a hung disk would stop every query. PostgreSQL's default does not.
   const all = { ...parameters, min_dynamic_shared_memory: '16MB' }
-  // Some parameters count only in the dynamic configuration, and the lab's own ones are local.
+  // Both places are set: some parameters take effect only in the dynamic configuration, and the lab's local values would override others.
   for (const { postgresql } of [config, dynamicConfigOf(member)])
     Object.assign((postgresql as { readonly parameters: object }).parameters, all)
   if (store instanceof RaftGroup) return store.connectTo(config)
@@ -209,7 +209,7 @@ async function adapt(
   asUser(serverUser(), () => mkdirSync(stateDirOf(member.dataDir), { recursive: true }))
 }
 
-/** The dynamic configuration with which the member would begin a cluster. */
+/** The dynamic configuration with which the member would bootstrap a cluster. */
 export function dynamicConfigOf({ config }: Member): ConfigDocument {
   return (config['bootstrap'] as { readonly dcs: ConfigDocument }).dcs
 }

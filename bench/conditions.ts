@@ -9,7 +9,7 @@ export interface Conditions {
   readonly load: Load
   /** For how long a busy cluster works before each event, or 0 with another load. */
   readonly busySeconds: number
-  /** The DCS of a plain cluster, or `null` for the quick start's cluster. */
+  /** The DCS of a plain cluster (asynchronous, built by the test harness), or `null` for the quick start's cluster. */
   readonly dcs: StoreKind | null
   readonly timing: Timing
   /** Dynamic settings that replace those of the cluster. */
@@ -18,7 +18,7 @@ export interface Conditions {
 
 export const DEFAULT_TIMING: Timing = { ttl: 30, loopWait: 10, retryTimeout: 10 }
 
-/** Any other agent is a commit of this repository, with fast failover. */
+/** The titles of the agents in the tables. An agent that is not listed is a commit of this repository, and runs with fast failover. */
 export const AGENT_TITLES: Readonly<Record<string, string>> = {
   matriarch: 'Matriarch',
   'matriarch-default': 'Matriarch without fast failover',

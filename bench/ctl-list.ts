@@ -6,7 +6,7 @@ const RUNS = 6
 
 /**
  * Measures the CPU time of `matriarchctl list`, and of a Node.js that does nothing.
- * The fastest run counts, because other work on the machine only adds time.
+ * The fastest run is reported, because other work on the machine only adds time.
  */
 export async function ctlList({ cluster }: Bench): Promise<Figures> {
   const { configFile } = await cluster.healthy(HEAL_MS)

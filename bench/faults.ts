@@ -40,7 +40,7 @@ function switchover(bench: Bench): Promise<Figures> {
     act: async (old) => {
       const to = bench.cluster.members.find((member) => member !== old)
       const answer = await old.rest('POST', '/switchover', { leader: old.name, candidate: to?.name }, 120_000)
-      // This 503 means that the switchover outlasted the answer and is still going on.
+      // A 503 with "status unknown" means that the request timed out while the switchover is still going on.
       if (answer?.status !== 200 && !answer?.text.includes('status unknown'))
         throw new Error(`switchover: ${answer?.status} ${answer?.text}`)
     },
@@ -56,7 +56,7 @@ function crash(bench: Bench): Promise<Figures> {
   })
 }
 
-/** Each run measures a first fault: a second one within 10 minutes does not fail over. The leader writes the key again. */
+/** Deletes the `status` key, which the leader rewrites without the last failover's time. Otherwise a repeat within 10 minutes would not fail over. */
 async function forgetFailover({ cluster }: Bench, record: 'crash_failover_at' | 'stall_failover_at'): Promise<void> {
   const key = cluster.key('status')
   await slowly('the last failover is forgotten', async () => {
@@ -87,7 +87,7 @@ async function loseStandby(bench: Bench): Promise<Figures> {
   return loseHosts(bench, () => [bench.cluster.member(row?.name ?? '')], { inPlace: true, watchMs: DELAYED_MS })
 }
 
-/** Nothing starts the agent again. A plain cluster is asynchronous, so an old primary that runs on could commit for as long as it is watched. */
+/** Kills the primary's agent for good. A plain cluster is watched beyond `ttl`: it is asynchronous, so its old primary could go on committing. */
 function killAgent(bench: Bench): Promise<Figures> {
   return probe(bench, {
     waitsForLease: true,
@@ -217,7 +217,7 @@ async function rejoinDeposed(bench: Bench): Promise<Figures> {
   return figures
 }
 
-/** The steps of a package upgrade, on both at once. The built-in Raft then loses its majority too. */
+/** Replaces the agents of both replicas at once, as a package upgrade does. The built-in Raft loses its majority meanwhile. */
 function upgradeReplicas(bench: Bench): Promise<Figures> {
   const restartSecMs = 2000
   return probe(bench, {

@@ -22,11 +22,11 @@ export function destroyAllOnInterrupt(
   const killAll = (): void =>
     signalAll([...processTree(process.pid).slice(1), ...folders().flatMap(serversBelow)], 'SIGKILL')
   const end = (): void => {
-    // npm passes the terminal's signal on, so it comes twice.
+    // npm forwards the terminal's signal, so the signal arrives twice.
     if (isEnding) return
     isEnding = true
     killAll()
-    // The measurement goes on meanwhile, and may start more processes.
+    // The measurement goes on during this cleanup, and may start more processes.
     process.once('exit', killAll)
     void destroy().finally(() => process.exit(INTERRUPTED))
   }

@@ -1,6 +1,6 @@
 /**
  * Whether checking a large WAL archive delays the HA cycle. A real agent leads a real server; its pgBackRest repository, a directory,
- * gets 100,000 small files with the names of segments. One of them is removed and put back again and again, which proves each check.
+ * gets 100,000 small files with the names of segments. One is removed and put back repeatedly: when the agent notices, a check has run.
  * Usage, in the project's folder: `npm run build && npx tsc -p . && node .build/all/bench/large-archive.js [segments] [checks]`
  */
 import { mkdirSync, readdirSync, renameSync, writeFileSync } from 'node:fs'
@@ -50,7 +50,7 @@ async function watchCycles(member: Member, work: Promise<unknown>): Promise<stri
   return [count, worst.cycle, worst.interval, worst.answer].map((one) => one.toFixed(0)).join(' | ')
 }
 
-/** @returns the file in the middle */
+/** Fills the archive with files that are named like WAL segments. @returns the path of the middle one */
 function fill(repository: string): string {
   const stanza = join(repository, 'archive', SCOPE)
   const archive = join(stanza, readdirSync(stanza).find((name) => /^\d+-\d+$/.test(name)) ?? '')
@@ -111,7 +111,7 @@ const cluster = await Cluster.create({
 try {
   const [leader, repository] = [cluster.member('n1'), join(cluster.folder, 'repository')]
   await start(cluster, leader, repository)
-  // This keeps the leader from taking a backup because of the gap.
+  // This keeps the leader from taking a backup when it finds the gap that the benchmark makes in the archive.
   await leader.rest('PATCH', '/config', { backup: { external: true } })
   await sleep(5000)
   say('| loop_wait 1 s | Cycles | Longest cycle, ms | Longest time between two, ms | Slowest answer, ms |')

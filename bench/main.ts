@@ -27,7 +27,7 @@ const ALL = [...FAULTS, ...FURTHER_EVENTS, ...SLOW_WAL, ...OF_AGENTS, ...OF_PLAI
 const names = (scenarios: readonly Scenario[]): readonly string[] => scenarios.map(({ name }) => name)
 
 const RUNS = 3
-/** Clusters that run side by side get slower clients, so that these leave the CPUs to the agents. */
+/** The time between two commits of a client. It is longer for clusters that run side by side, to leave the CPUs to the agents. */
 const EVERY_MS = { alone: 10, sideBySide: 100 }
 /** Each cluster's network needs a label of its own. */
 const LABELS = 'ABCDEFGHIJKLMNOPQRSTUVWXYZ'
@@ -217,7 +217,7 @@ async function compare(
       benches.push(bench)
       await scenarios[0]?.prepare?.(bench)
     }
-    // A start is measured only by this scenario, and otherwise mostly waits.
+    // Only the scenario `bootstrap` times the start of a cluster. Otherwise the clusters start at once, since a start is mostly waiting.
     if (names(scenarios).includes('bootstrap')) for (const bench of benches) await bench.start()
     else await allOf(benches.map((bench) => bench.start()))
     if (sideBySide !== null) {
@@ -264,7 +264,7 @@ function circumstances(bench: Bench, { name }: Scenario): Omit<Run, 'figures'> {
   }
 }
 
-/** What another agent does wrong is a result, not a failure of this command. */
+/** Whether a run fails this command: it did not finish, or Matriarch broke a guarantee. A guarantee that another agent breaks is only a result. */
 function isBad({ agent, scenario, conditions, figures, failure }: Run): boolean {
   const isSynchronous = conditions.settings['synchronous_mode'] ?? conditions.dcs === null
   const isLossless = isSynchronous || ALL.some(({ name, isLossless }) => name === scenario && isLossless)

@@ -13,11 +13,11 @@ const RETRY_MS = 500
 const QUERY_EVERY_MS = 250
 
 const SHORT_QUERY = 'SELECT sum(abalance) FROM pgbench_accounts WHERE aid < 5000'
-/** The transaction keeps its lock, and the replay of the primary's exclusive lock waits for that. */
+/** This transaction stays open on a standby and keeps its table lock, which blocks the replay of `EXCLUSIVE_LOCK`. */
 const OPEN_REPORT = 'BEGIN; SELECT count(*) FROM contested'
 const EXCLUSIVE_LOCK = 'BEGIN; LOCK TABLE contested; COMMIT'
 
-/** The mix depends only on the number of the run, so all agents get the same ones. */
+/** Starts a random mix of load, standby queries and packet loss. The number of the run is the seed, so all agents get the same mixes. */
 export async function startMix(world: World, primary: Member, run: number): Promise<End> {
   const rng = new Rng('mix').fork(String(run))
   const queries = rng.pick(['none', 'short', 'conflicting'] as const)

@@ -44,7 +44,7 @@ const FAULTS: Readonly<Record<string, readonly [string, string]>> = {
   'site-lost': ["The primary's site is lost", 'as for a silent host'],
 }
 
-/** The title of each time after a failover, its scenario and its figure, and whether only fast failover has it. */
+/** The rows of the table of times after a failover: title, scenario, name of the figure, and whether the row applies only to fast failover. */
 const AFTERWARDS: readonly (readonly [string, string, string, boolean])[] = [
   ['Fast failover is unarmed after the first commit', 'host-silent', 'unarmedMs', true],
   [
@@ -126,7 +126,7 @@ export function summary(runs: readonly Run[]): string {
   return eventTable(rowsOf(runs), () => true) + agentTable(rowsOf(runs))
 }
 
-/** The runs of an agent on the idle quick start's cluster, with no other setting than those in `special`. */
+/** The runs of an agent in the scenario `name`, under conditions whose `specialOf` matches `special`. The default is the idle quick start's cluster. */
 export function seriesIn(rows: readonly Row[], name: string, agent: string, special = /^$/): Series | undefined {
   return rows
     .find(({ scenario, conditions }) => scenario === name && special.test(specialOf(conditions).join(', ')))
@@ -201,7 +201,7 @@ function versions(rows: readonly Row[]): string {
   return section('Machines and versions', ['Date', 'Agent', 'Machine', 'Load average, with the benchmark'], lines)
 }
 
-/** The median and the worst of a figure. A cell hides neither a failed run, nor two writers, nor an outage that only the repair ended. */
+/** The median and the worst of a figure. The cell also notes failed runs, two writable primaries, and outages that lasted until the repair. */
 function cell(series: Series | undefined, figure: string): string {
   if (series === undefined) return NOT_MEASURED
   const times = valuesOf(series, figure)

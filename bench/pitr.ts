@@ -45,12 +45,12 @@ async function settled(): Promise<Member> {
   return leader
 }
 
-/** @returns milliseconds from the end of the recovery to the first commit, and those of the whole command */
+/** @returns the milliseconds from the end of the recovery to the first commit, and the milliseconds that the whole restore command took */
 async function restore(table: string): Promise<readonly [number, number]> {
   const leader = await settled()
   await sleep(AFTER_BACKUP_MS)
   const [moment] = await leader.sql("SELECT to_char(clock_timestamp(), 'YYYY-MM-DD HH24:MI:SS.USOF') AS at")
-  // Once the table is there, only the restored data can commit this again.
+  // The table is created after the recovery target, so creating it again succeeds only on the restored data.
   const create = () => query(leader.server, `CREATE TABLE ${table} ()`, [], LIMIT_MS)
   await create()
   const firstCommit = async (): Promise<number> => {

@@ -27,9 +27,9 @@ export interface Moment {
 
 export interface Probe {
   readonly before?: (old: Member) => Promise<void>
-  /** The outage depends on when the event falls between two cycles of the agent, so that moment is chosen at random. */
+  /** Set if the failover waits for the lease to expire. The outage then depends on where in the agent's cycle the event falls, so that is random. */
   readonly waitsForLease?: boolean
-  /** Runs under the writes, just before the event. It may hold them up, so the outage then counts from the event. */
+  /** Runs just before the event, while the clients write. It may delay their commits, so the outage is then measured from the event on. */
   readonly load?: (old: Member, moment: Moment) => Promise<void>
   readonly act: (old: Member, moment: Moment) => Promise<void>
   /** The same member may be the primary afterwards. */
@@ -83,7 +83,7 @@ export async function probe(bench: Bench, steps: Probe): Promise<Figures> {
     await sleep(Math.max(0, first.at + watchMs - performance.now()))
     await repairAll()
     await steps.after?.(old)
-    // A former primary that wakes or is reconnected gets the time to acknowledge what it should not.
+    // A former primary that resumes or is reconnected gets a second in which it could wrongly acknowledge commits.
     if (old.isRunning && next !== old && steps.waitsForLease) await sleep(1000)
     await commitsGoOn()
     await clients.stop()
@@ -126,7 +126,7 @@ export async function rejoinMs(old: Member, primary: Member): Promise<number> {
   }
 }
 
-/** The time from the primary's first commit until it is armed for good. Any short time in between in which it was armed counts too. */
+/** The time from the primary's first commit until fast failover stays armed. Armed periods shorter than `ARMED_MS` count as unarmed. */
 async function unarmedMs(primary: Member, firstCommitAt: number): Promise<number> {
   let armedAt: number | null = null
   const at = await until(`${primary.name} arms fast failover`, OUTAGE_LIMIT_MS, () => {

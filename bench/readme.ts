@@ -40,7 +40,7 @@ function silentHost(rows: readonly Row[]): string {
   )
 }
 
-/** Uses the newest conditions in which both agents were measured. */
+/** The sentence about a switchover under load, from the newest conditions in which both Matriarch and Patroni were measured. */
 function busySwitchover(rows: readonly Row[]): string {
   const start = 'A switchover at 1,000 transactions a second'
   const pairs = rows.flatMap(({ scenario, conditions: { load, dcs, settings }, series }) => {

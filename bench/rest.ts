@@ -21,7 +21,7 @@ import {
 import { lsn } from '../src/cluster/wal/lsn.ts'
 import { systemClock } from '../src/system/clock.ts'
 
-/** Each case is measured this often and the best round counts, because the machine may be busy with other things. */
+/** Each case is measured this many times and the best round is reported, because the machine may be busy with other things. */
 const ROUNDS = 3
 const QUIET = { isDebug: false, debug() {}, info() {}, warning() {}, error() {}, critical() {} }
 

@@ -44,7 +44,7 @@ test('the median of an even number of runs lies between the two in the middle', 
   assert.ok(Number.isNaN(median([])))
 })
 
-test('a cell uses only the runs of the version measured last, counts failed runs, rounds up, and says if it has no run', () => {
+test('a table cell uses only the runs of the version measured last, shows the number of failed runs, rounds times up, and says "not measured yet" without runs', () => {
   const runs = [
     run({ gapMs: 100, lost: 5 }, { version: 'earlier' }),
     run({ gapMs: 30_000, lost: 2 }, { agent: 'patroni', version: '4.1.5', sideBySide: 6 }),
@@ -67,7 +67,7 @@ test('a cell uses only the runs of the version measured last, counts failed runs
   assert.equal(cellsOf(readme, 'Matriarch without fast failover')[0], 'not measured yet')
 })
 
-test('a cell shows a single run with two writers, and an outage that only the repair ended', () => {
+test('a table cell warns of two writable primaries even if only one run had them, and counts the outages that lasted until the fault was repaired', () => {
   const runs = [0, 4, 0].map((dualWriteMs) =>
     run({ gapMs: 45_000, dualWriteMs, untilRepair: 1 }, { scenario: 'disk-hung' }),
   )
@@ -93,13 +93,13 @@ test('runs with another setting, load or release stay out of the first table, an
   )
 })
 
-test('the times after a failover come from the runs of a silent host', () => {
+test('the times until the old primary rejoins and until fast failover is armed again are taken from the runs in which a host goes silent', () => {
   const text = page([7000, 9000].map((rejoinMs) => run({ gapMs: 1500, rejoinMs, unarmedMs: 400 })))
   assert.equal(cellsOf(text, 'The lost primary streams again')[0], '8.00 / 9.00 (2)')
   assert.deepEqual(cellsOf(text, 'Fast failover is unarmed after the first commit'), ['0.40 / 0.40 (2)', '-', '-'])
 })
 
-test('a figure that a run has not measured is left out of its row', () => {
+test('the row about agents at rest leaves out the leader figures if the run has not measured them', () => {
   const figures = { pssMb: 40, cpuMsPerMinute: 60, storeRequestsPerMinute: 22 }
   assert.match(page([run(figures, { scenario: 'rest' })]), /send 22 DCS requests a minute \|/)
 })

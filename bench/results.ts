@@ -17,7 +17,7 @@ export function recordedRuns(folder: string): readonly Run[] {
   return lines.filter((line) => line !== '').map((line) => JSON.parse(line) as Run)
 }
 
-/** Only the project's own results go into the README. */
+/** Writes `failover.md` in the folder. The README is updated too, but only if the folder is `RESULTS`. */
 export function writePages(folder: string): void {
   const runs = recordedRuns(folder)
   writeFileSync(join(folder, 'failover.md'), page(runs))

@@ -19,7 +19,7 @@ export interface Row {
 /** A hung disk is repaired after this time, unless commits have resumed. */
 export const HANG_MS = 45_000
 export const DCS_OUTAGE_MS = 30_000
-/** The time from the successor's first commit to the second loss. */
+/** In the scenario `second-loss`, the time from the new primary's first commit until its host is lost too. */
 export const SECOND_LOSS_MS = 300
 
 export function median(values: readonly number[]): number {
@@ -51,7 +51,7 @@ export function specialOf({ load, busySeconds, dcs, timing, settings }: Conditio
   ]
 }
 
-/** Of each agent in each row, only the version that was measured last counts. */
+/** Groups the runs into rows. For each agent in a row, only the runs of the version that was measured last are kept. */
 export function rowsOf(runs: readonly Run[]): readonly Row[] {
   return groups(runs, (run) => JSON.stringify([run.scenario, specialOf(run.conditions)])).map((row) => ({
     scenario: row[0].scenario,

@@ -1,6 +1,6 @@
 import type { Conditions } from './conditions.ts'
 
-/** What one run of a scenario measured; the unit ends the name. */
+/** What one run of a scenario measured. A name ends with its unit, as in `gapMs`. */
 export type Figures = Readonly<Record<string, number>>
 
 /** One run of one scenario: a line of `failover.jsonl`. */

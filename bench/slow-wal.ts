@@ -54,11 +54,11 @@ async function useRestoreCommand(cluster: Cluster, command: string | null): Prom
 }
 
 const LINK_KBIT = 100_000
-/** Writes about 250 MB of WAL. The link needs longer for that than the leader needs to publish its position. */
+/** Writes about 250 MB of WAL. The leader publishes its new WAL position before the throttled link has carried that much. */
 const BULK_LOAD = 'CREATE TABLE bulk AS SELECT repeat(md5(i::text), 30) AS text FROM generate_series(1, 250000) i'
 const LEAST_LAG_BYTES = 50 * 2 ** 20
 
-/** Commits wait behind the load until the host is lost, so the outage counts from that moment. */
+/** Loses the primary's host while the standbys lag behind a bulk load. Commits already wait before the loss, so the outage is measured from the loss. */
 async function afterBulkLoad(bench: Bench): Promise<Figures> {
   const { cluster, world } = bench
   const primary = await cluster.healthy(HEAL_MS)
@@ -73,7 +73,7 @@ async function afterBulkLoad(bench: Bench): Promise<Figures> {
   }
   let lagBytes = 0
   const load = async (old: Member): Promise<void> => {
-    // Its commit is never acknowledged.
+    // The commit of the bulk load is never acknowledged.
     void query(old.server, BULK_LOAD, [], HEAL_MS).catch(() => undefined)
     await until('the standbys lag behind the published position', 120_000, async () => {
       await sleep(500)

@@ -6,7 +6,7 @@ import { HEAL_MS } from './bench.ts'
 import { probe } from './probe.ts'
 import type { Scenario } from './scenarios.ts'
 
-/** Far more than any `ttl`, and less than certificates last. */
+/** How far a clock is set ahead, in seconds: far more than any `ttl`, but not enough to make certificates expire. */
 const AHEAD_S = 3600
 
 /**

@@ -6,7 +6,7 @@ import type { ServerAddress } from '../../test/harness/sql.ts'
 
 const ROLE = 'app'
 
-/** The drill's clients, twice: some faults stop only new connections. */
+/** Two sets of drill clients: one keeps its sessions, and one connects for each commit, because some faults stop only new connections. */
 export interface Clients {
   readonly sessions: DrillClients
   readonly newConnections: DrillClients

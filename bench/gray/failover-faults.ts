@@ -30,7 +30,7 @@ export async function conflictWithVacuum(primary: Member, standbys: readonly Mem
   }
 }
 
-/** The replica replays an hour late, and must not be promoted. */
+/** Makes the replica replay WAL an hour late. Such a replica must not be promoted. */
 export async function delayReplay(replica: Member): Promise<void> {
   replica.config['tags'] = { nofailover: true }
   Object.assign(replica.config['postgresql'] as ConfigDocument, { recovery_conf: { recovery_min_apply_delay: '1h' } })
@@ -39,7 +39,7 @@ export async function delayReplay(replica: Member): Promise<void> {
   await replayWaits(replica, 'RecoveryApplyDelay')
 }
 
-/** Other files take every inode of the disk that has the data. */
+/** Creates files until the file system of the data directory has no free inode. */
 export function takeInodes({ dataDir }: Member): End {
   const folder = join(dataDir, '..', 'other')
   asUser(serverUser(), () => {

@@ -44,7 +44,7 @@ function inTurn(...steps: readonly MemberStep[]): Trouble {
   }
 }
 
-/** None of these is a reason to fail over. */
+/** The faults of each phase of the soak test. None of them should cause a failover. */
 function phasesWith({ losesPackets, hasOnlyLoss }: Conditions): Readonly<Record<string, readonly Trouble[]>> {
   if (hasOnlyLoss) return { '2 % packet loss': [packetLoss(0.02)] }
   const loss = losesPackets ? [packetLoss(0.05)] : []
@@ -60,9 +60,9 @@ function phasesWith({ losesPackets, hasOnlyLoss }: Conditions): Readonly<Record<
 interface Conditions {
   /** `fast_failover_timeout` in seconds. If it is set, the cluster runs in quorum mode, which the shortest timeouts need. */
   readonly timeout: number | undefined
-  /** A short timeout gives way to the default for 5 minutes after a lost heartbeat. */
+  /** Whether the faults include packet loss. After a lost heartbeat, the agent uses the default timeout in place of a shorter one for 5 minutes. */
   readonly losesPackets: boolean
-  /** Packet loss is the only trouble. It runs on the quick start's cluster, whose members are the DCS. */
+  /** Packet loss is the only fault. The soak then runs on the quick start's cluster, whose DCS is the built-in Raft. */
   readonly hasOnlyLoss: boolean
 }
 

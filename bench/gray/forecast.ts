@@ -8,7 +8,7 @@ export function forecastOn(screen: string): string {
   return /If \S+ were lost now: (.*?)(\nIf |\n\n|$)/s.exec(screen)?.[1]?.replace(/\s+/g, ' ').trim() ?? 'no forecast'
 }
 
-/** A forecast without a time, such as "unknown", is never true here: each scenario begins with a settled cluster. */
+/** Whether the outage matches the forecast. "unknown" always counts as wrong, because each scenario begins with a settled cluster. */
 export function hasComeTrue(forecast: string, { ms, isOver }: Pick<Outage, 'ms' | 'isOver'>): boolean {
   if (/^(no failover|.* would lead but take no writes)/.test(forecast)) return !isOver
   const seconds = /^[^,]* takes over, (?:after|within) about ([\d.]+) s/.exec(forecast)?.[1]

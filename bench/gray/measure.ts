@@ -12,7 +12,7 @@ const WATCH_SECONDS = { atLeast: 8, atMost: 75, forCause: 40 } as const
 const STATUS_PAUSE_MS = 3000
 /** Writes count as resumed when they have gone on for this long. */
 const STEADY_MS = 3000
-/** The wait after the fault has ended, in which a thawed old primary could acknowledge what it should not. */
+/** How long the clients go on after the fault has ended, to catch a resumed old primary that wrongly acknowledges commits. */
 const AFTERMATH_MS = 4000
 
 export interface Measurement {

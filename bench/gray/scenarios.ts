@@ -27,9 +27,9 @@ export interface Scenario extends Setup {
   readonly prepare?: Step
   /** The fault, or the DBA's command. The clock starts with it. */
   readonly begin: Step
-  /** What `status` has to say, in an item that names the victim. */
+  /** What `status` must report, in an item that also names the faulty member (see `victim`). */
   readonly cause: RegExp
-  /** The command may end the fault before the first `status`. The scenario without the command checks the cause. */
+  /** The DBA's command may end the fault before `status` first runs, so `cause` need not appear. A scenario without that command checks it. */
   readonly mayEndUnseen?: boolean
   /** The member that `status` must name. The default is the primary, and `null` means that the cause is not a member. */
   readonly victim?: 'standby' | null
@@ -37,7 +37,7 @@ export interface Scenario extends Setup {
   readonly target?: number
   /** Target for another member's first commit, in seconds, where the old primary may commit now and then. */
   readonly failsOverWithin?: number
-  /** `status` runs just before the fault. Its forecast is about a lost host, so only that fault can be `checked`. */
+  /** Runs `status` just before the fault, and records its forecast. `checked` also compares it with the outage, which suits only a lost host. */
   readonly forecast?: 'checked' | 'recorded'
   /** The cluster is watched for at least this many seconds, even while writes succeed. */
   readonly atLeast?: number
@@ -48,7 +48,7 @@ export interface Scenario extends Setup {
 }
 
 const NOTHING: End = () => {}
-/** The clients cannot tell a shorter gap from none. */
+/** A target of one second stands for no outage, because the clients cannot tell a shorter gap from none. */
 const NO_GAP = 1
 
 const DISK_HANGS = /disk stalled|reached its disk/
@@ -82,7 +82,7 @@ async function cutReplication({ world, primary }: Scene, replicas: readonly Memb
   return end
 }
 
-/** The command is not awaited until the watch ends, because it may hang. */
+/** Starts a command of matriarchctl or patronictl. It may hang, so it is awaited only when the measurement is over. */
 function order({ ctl, world }: Scene, verb: string, ...args: string[]): End {
   const done = ctl(verb, world.cluster.scope, ...args, '--force')
   return async () => void (await done)
@@ -198,7 +198,7 @@ const SLOW_FAILOVERS = {
   },
   // The quick start's three members and a delayed one. For four hosts `init` would ask for two synchronous standbys.
   quick_delayed: { ...QUICK_START, quickStart: 4, settings: { synchronous_node_count: 1 }, prepare: withDelayed },
-  // Strict mode has no other standby left, so commits stop until the old primary is back.
+  // After the failover only the delayed replica is left, so in strict mode commits stop until the old primary is back.
   quick_delayed_needed: {
     quickStart: 3,
     prepare: withDelayed,
@@ -208,7 +208,7 @@ const SLOW_FAILOVERS = {
     atMost: 8,
   },
   delayed: { ...NOT_STRICT, prepare: withDelayed },
-  // A member that is listed and does not answer makes the forecast "unknown".
+  // The forecast is not checked, because a member that is still listed but does not answer makes it "unknown".
   delayed_absent: { ...NOT_STRICT, forecast: 'recorded', prepare: armedAfter(({ other }) => other.stop(60_000)) },
   quick_inbound_dropped: {
     ...QUICK_SICK,
@@ -258,7 +258,7 @@ export const SCENARIOS: Readonly<Record<string, Scenario>> = {
     begin: async ({ world, primary }) =>
       endAll(
         await world.fillDisk(primary),
-        // Uses up the recycled segments; fails once the server is down.
+        // WAL switches use up the recycled segments, so that the server needs new space. They fail once the server is down.
         repeat(500, () => primary.sql('SELECT pg_switch_wal()').catch(() => {})),
       ),
     cause: /disk[^.]* (free|full)|No space left/i,
@@ -278,7 +278,7 @@ export const SCENARIOS: Readonly<Record<string, Scenario>> = {
   replay_stuck_replica: { ...STUCK_REPLAY, begin: ({ primary, standby }) => blockReplay(primary, standby) },
   replay_stuck: {
     ...STUCK_REPLAY,
-    // The stuck replica receives more WAL than its peer, so it wins the race.
+    // The replica whose replay is stuck receives more WAL than the other replica, so it wins the election.
     prepare: async (scene) =>
       endAll(await blockReplay(scene.primary, scene.standby), await cutReplication(scene, [scene.other], 1000)),
     begin: (scene) => loseHost(scene, scene.primary),

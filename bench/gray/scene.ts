@@ -26,13 +26,13 @@ export interface Setup {
 export interface RunOptions {
   readonly agent: Kind
   readonly machine: Machine
-  /** Leave the logs. */
+  /** Whether to keep the logs after the run. */
   readonly keep: boolean
   readonly signal: AbortSignal
   readonly trace: (text: string) => void
 }
 
-/** A healthy cluster with clients that write. The roles are those before the fault. */
+/** A healthy cluster with clients that write. `primary`, `standby` and `other` name the members by their roles before the fault. */
 export interface Scene {
   readonly world: World
   readonly clients: Clients

@@ -13,7 +13,7 @@ interface Phase {
   readonly begin: (scene: Scene, forMs: number) => Promise<End> | End
 }
 
-/** None of these is a reason to fail over. */
+/** The phases of the soak test. None of their faults should cause a failover. */
 const PHASES: readonly Phase[] = [
   {
     name: 'all disks stall together for 45 s of each minute',
@@ -39,7 +39,7 @@ const PHASES: readonly Phase[] = [
   { name: 'long checkpoints on a slow disk', minutes: 10, begin: longCheckpoints },
   { name: 'saturated CPU', minutes: 2, begin: (_, forMs) => burnCpu(forMs) },
   { name: 'connection slots full', minutes: 5, begin: ({ primary }) => fillConnections(applicationAt(primary)) },
-  // This phase is the last, because the clients do not begin again.
+  // This phase must be the last, because it stops the clients for good.
   { name: 'idle database', minutes: 10, begin: ({ clients }) => stopClients(clients).then(() => () => {}) },
 ]
 
@@ -58,7 +58,7 @@ async function longCheckpoints({ world, primary }: Scene): Promise<End> {
   )
 }
 
-/** The processes also end by themselves, should this one be killed. */
+/** Starts processes that keep every CPU busy. They end by themselves after `forMs`, in case the benchmark is killed. */
 function burnCpu(forMs: number): End {
   const burners = Array.from({ length: availableParallelism() + 1 }, () =>
     spawn(process.execPath, ['-e', `while (performance.now() < ${forMs});`], { stdio: 'ignore' }),

@@ -76,7 +76,7 @@ async function measure(
   }
   await cluster.bootstrap(LIMIT_MS)
   const writer = await Writer.start(cluster)
-  // The start is not counted, because on Consul members come to rest only after two cycles without news.
+  // Requests are not counted at first, because on Consul a member becomes idle only after two cycles without a change.
   await sleep(5 * loopWait * 1000)
   for (const { counts } of counters.values()) counts.clear()
   await sleep(cycles * loopWait * 1000)
@@ -97,7 +97,7 @@ async function between(member: Member, store: Store): Promise<RequestCounter> {
   const counter = await counterFor(store)
   const address = `127.0.0.1:${counter.port}`
   const sections: Readonly<Record<string, ConfigDocument>> = {
-    // The counter is configured as a proxy, because the agent would otherwise use the servers that etcd names.
+    // The counter is configured as a proxy, because the agent would otherwise discover etcd's own addresses and bypass it.
     etcd3: { proxy: `http://${address}` },
     etcd: { proxy: `http://${address}` },
     consul: { host: address },

@@ -49,7 +49,7 @@ export function quantile(values: readonly number[], part: number): number {
 const HEAD: readonly string[] = ['', 'rounds', 'errors', 'longest wait: median', '99 of 100', 'worst', ...KINDS]
 const seconds = (ms: number): string => `${(ms / 1000).toFixed(2)} s`
 
-/** How soon clients went on once there was a new primary; a row for each event and number of clients. */
+/** Prints how soon clients committed again once there was a new primary, with a row for each event and number of clients. */
 export function failoverTable(rounds: readonly Round[]): string {
   const lines = rounds.flatMap(({ way, event, clients, errors, afterFailoverMs: after }) =>
     after

@@ -21,14 +21,14 @@ export interface Place {
   readonly pooler: Pooler
   readonly leader: Member
   readonly limitMs: number
-  /** Counts the events of this kind. */
+  /** The sequence number of this event among those of its kind. */
   readonly round: number
 }
 
 const LOOK_MS = 5
 /** The restart delay of the package's systemd unit. */
 const ROUTER_RESTART_MS = 1000
-/** Each round kills the router this much later in the switchover. */
+/** Each round kills the router this much later in the switchover than the round before. */
 const STEP_MS = 60
 const STEPS = 20
 
@@ -86,7 +86,7 @@ async function ask({ leader, limitMs }: Place, path: string, body: unknown): Pro
   if (answer?.status !== 200) throw new Error(`${path}: ${answer?.status} ${answer?.text}`)
 }
 
-/** Looks at these members until one takes writes. @returns when it did */
+/** Polls these members until one accepts writes. @returns the time at which it did */
 function writable(members: readonly Member[], { limitMs }: Place): Promise<number> {
   const end = performance.now() + limitMs
   return Promise.any(

@@ -11,7 +11,7 @@ import { until } from '../../test/harness/wait.ts'
 const PACE = 'inter 3s fall 3 rise 2 on-marked-down shutdown-sessions'
 
 const LIMIT_MS = 60_000
-/** If this many connections in a row reach the primary, that is not by chance. */
+/** HAProxy counts as settled when this many connections in a row reach the primary, which does not happen by chance. */
 const CONNECTIONS = 20
 
 /** HAProxy in front of a cluster, in its usual configuration. */

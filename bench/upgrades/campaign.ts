@@ -81,7 +81,7 @@ export function inPlace(newer: NewerPostgres, megabytes: number): Promise<Accoun
   })
 }
 
-/** Runs `work` under load, and then checks that every server of both clusters has the same sums. */
+/** Runs `work` under pgbench, and then checks that pgbench's balances add up to the same sums on every server of both clusters. */
 async function underLoad(
   newer: NewerPostgres,
   scale: number,

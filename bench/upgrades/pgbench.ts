@@ -18,7 +18,7 @@ function pgbench(binDir: string, { port, user, password }: ServerAddress, words:
   return promisify(execFile)(join(binDir, 'pgbench'), [...words, 'postgres'], { env })
 }
 
-/** @param scale 1 is 15 MB */
+/** @param scale pgbench's scale factor; each unit is 15 MB */
 export async function fill(binDir: string, server: ServerAddress, scale: number): Promise<void> {
   await pgbench(binDir, server, ['-i', '-q', '-I', 'dtGvp', '-s', String(scale)])
   await query(server, 'ALTER TABLE pgbench_history REPLICA IDENTITY FULL')
@@ -42,7 +42,7 @@ export function startPgbench(binDir: string, pooler: ServerAddress): () => Promi
   }
 }
 
-/** Each transaction adds the same amount to four tables. */
+/** Sums the amounts in pgbench's four tables. The sums must be equal, because each transaction adds the same amount to all four. */
 export async function sumsOf(server: ServerAddress) {
   const [{ transactions, counted, ...sums } = {}] = await query(server, SUMS, [], LIMIT_MS)
   return { transactions: Number(transactions), counted: Number(counted), sums: Object.values(sums).map(String) }

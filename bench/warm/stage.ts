@@ -46,7 +46,7 @@ export class Stage {
     return this.#cluster ? [this.#cluster.folder] : []
   }
 
-  /** This is long enough for warming at its limited rate. */
+  /** How long the load runs on the old primary: long enough to warm the standby's cache at the limited rate of warming. */
   get #secondsBefore(): number {
     return 25 + Math.ceil((this.#setup.scale * MB_PER_SCALE) / 25)
   }
@@ -83,7 +83,7 @@ export class Stage {
     await primary.sql('CREATE EXTENSION pg_prewarm')
   }
 
-  /** The standby starts with empty caches, and the primary has its load for a while. `after` begins with the promotion. */
+  /** Empties the standby's caches, runs the load on the primary, and then promotes the standby. `after` is the throughput from the promotion on. */
   async changePrimary(event: 'switchover' | 'failover'): Promise<Throughput> {
     const { cluster, primary, standby } = await this.#ready()
     await standby.stop(LIMIT_MS)
@@ -103,7 +103,7 @@ export class Stage {
     return { control: onOld.slice(0, 10), before: onOld.slice(-10), after }
   }
 
-  /** A minute without warming, then a minute with it, which has one round. */
+  /** Measures the throughput of the primary for a minute without `warm_standbys`, and then for a minute with it, which has one round of warming. */
   async cost(): Promise<Throughput> {
     const { primary } = await this.#ready()
     const minute = async (isOn: boolean): Promise<readonly number[]> => {
@@ -145,7 +145,7 @@ function pgbench({ server }: Member, words: readonly string[]): Promise<{ readon
   return promisify(execFile)(join(postgresBin(), 'pgbench'), [...words, 'postgres'], { env, timeout: LIMIT_MS })
 }
 
-/** pgbench leaves out the report of a second in which it was held up; the next one is the mean of both. */
+/** Returns pgbench's transactions in each second. If pgbench skips a report, the next one is the mean of both seconds and is used for both. */
 async function throughput(member: Member, seconds: number): Promise<readonly number[]> {
   const { stderr } = await pgbench(member, [...MIX, '-T', String(seconds)])
   const each: number[] = []

@@ -47,7 +47,7 @@ export interface Observation {
   /** The major version of the running PostgreSQL, such as `17`. */
   readonly majorVersion: string | null
   readonly leader: ReachablePod | null
-  /** Only the members whose pods have the current template contribute these. */
+  /** The problems that the agents publish, but only of members whose pods have the current template. */
   readonly problems: readonly MemberProblem[]
   /** The problems of `matriarchctl status`, or `null` if no agent has listed them. */
   readonly listed?: readonly ListedProblem[] | null
@@ -76,7 +76,7 @@ const KEEPS_DOWN = /^(cannot_|data_unusable|disk_full)/
 const HEALTHY = new Set(['running', 'streaming', 'in archive recovery'])
 
 interface Known {
-  /** These are the objects from the API. */
+  /** The cluster's pods, as the Kubernetes API returns them. */
   readonly pods: readonly JsonObject[]
   /** Pods of these revisions need no replacement. It is `null` if they are not known. */
   readonly revisions: readonly string[] | null

@@ -284,7 +284,7 @@ interface ClusterState extends Foundation {
   readonly directory: TeamDirectory
 }
 
-/** Reconciles the parts that need running members, writes the status, and takes at most one step. If one part fails, the others still run. */
+/** Reconciles what needs running members, writes the status, and takes at most one rollout step. If one part fails, the others still run. */
 async function advance(scope: ReconcileScope, report: Report, state: ClusterState): Promise<number | null | string> {
   const { manifest, clock } = scope
   const { seen } = state

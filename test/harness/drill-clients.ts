@@ -20,7 +20,7 @@ export interface ClientOptions {
   readonly everyMs?: number
   /** An existing role that writes in place of the superuser, with the superuser's password. */
   readonly role?: string
-  /** Each statement gets a connection of its own, which shows a server that only refuses new ones. */
+  /** Each statement gets a connection of its own. This detects a server that serves existing sessions but refuses new ones. */
   readonly connectsEachTime?: boolean
   /** One more client writes to this address. Its commits have the target `null`. */
   readonly application?: ServerAddress
@@ -66,7 +66,7 @@ export class DrillClients {
     return clients
   }
 
-  /** In the order of acknowledgement. */
+  /** The commits of all clients, in the order in which they were acknowledged. */
   get commits(): readonly Commit[] {
     return commitsOf(this.#writers.attempts)
   }

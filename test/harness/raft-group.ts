@@ -55,17 +55,17 @@ const START_MS = 20_000
 const QUIET = { isDebug: false, debug() {}, info() {}, warning() {}, error() {}, critical() {} }
 const never = new AbortController().signal
 
-/** The embedded Raft of the members, and a client that looks into it. There is no server of its own. */
+/** The members' built-in Raft group as the DCS of a test, with a client that reads and writes its keys. No separate DCS server runs. */
 export class RaftGroup implements Store {
   readonly kind = 'raft'
   readonly #options: RaftGroupOptions
   readonly #seats: Seat[] = []
   readonly #wires: Wire[] = []
-  /** Where the voters keep their copies. */
+  /** The folder in which the voters keep their Raft data. */
   readonly #data: string
   readonly #witnesses: Program[] = []
   readonly #sections = new Map<string, ConfigDocument>()
-  /** The number of seats in use. The witnesses take the first ones. */
+  /** How many of `#seats` have been given to voters. The witnesses get the first ones. */
   #taken: number
   #client: Promise<RaftClient> | null = null
   #isRunning = false
@@ -154,7 +154,7 @@ export class RaftGroup implements Store {
     return this.#change('transfer', addressIn(config), (seat) => seat?.leader === true)
   }
 
-  /** Repeats the request until it has taken effect. It is refused during another change, or while the group has no leader. */
+  /** Repeats the removal of a voter, or a transfer of leadership, until it has taken effect. The group refuses during another change, or without a leader. */
   async #change(
     what: 'remove' | 'transfer',
     address: string,

@@ -23,7 +23,7 @@ export const POOLER = `${CLUSTER}-pooler`
 export interface Outcome {
   /** The longest time in which no client could write. */
   readonly gapMs: number
-  /** The longest time in which one client could not write, including its second between two rows. */
+  /** The longest time in which one client could not write, including the second that it pauses between two rows. */
   readonly clientGapMs: number
   readonly falselyWritableMs: number
   readonly acknowledged: number
@@ -151,7 +151,7 @@ export class Scene {
   /** Sums up what these clients have seen after `since`. */
   async outcome(since: number, { ledger, errors } = this.clients): Promise<Outcome> {
     const server = await this.address(CLUSTER, 'app', CLUSTER)
-    // A new connection can get the port of an abandoned one, which conntrack still sends to the former primary's address.
+    // The read is retried: a new connection can get the port of an abandoned one, which conntrack still sends to the former primary's address.
     const { lost } = await until('the rows are read', LIMIT_MS, () => ledger.account(server))
     const newlyLost = lost.filter((row) => !this.#lost.has(row))
     for (const row of newlyLost) this.#lost.add(row)

@@ -1,4 +1,4 @@
-// Changes of the manifest that cannot work, with real kubelets and a writer. A cluster of three and a single member get them side by side.
+// Manifest changes that cannot work, applied with real kubelets while clients write, to a cluster of three and to a single member in parallel.
 import assert from 'node:assert/strict'
 import { after, before, describe, type TestContext, test } from 'node:test'
 import { hasCgroupV1 } from '../../../scripts/provision/node-runtime.ts'
@@ -27,7 +27,7 @@ const FORESEEABLE: Readonly<Record<string, Change>> = {
   'a missing priority class': [{ podPriorityClassName: 'none' }, { podPriorityClassName: null }, /no PriorityClass/],
 }
 
-/** Only a new member pod shows that these fail. */
+/** Changes whose failure shows only once a member pod has been replaced. */
 const UNFORESEEABLE: Readonly<Record<string, Change>> = {
   'an init container that fails': [{ initContainers: FAILING }, { initContainers: null }, /container.failing/],
   'a sidecar that crashes': [{ sidecars: FAILING }, { sidecars: null }, /container.failing/],
@@ -78,7 +78,7 @@ async function breakAndRevert(
   return { ...outcome, replaced: scene.members.filter(({ metadata }) => !old.includes(metadata.uid)).length }
 }
 
-describe('a change that cannot work is reported, and its revert heals it', { skip, concurrency: true }, () => {
+describe('a bad manifest change is reported, and reverting it heals the cluster', { skip, concurrency: true }, () => {
   let lab: Lab
   before(async () => {
     lab = await startLab(folder ?? '')
@@ -97,13 +97,13 @@ describe('a change that cannot work is reported, and its revert heals it', { ski
       after(() => scene.clients.stop())
 
       for (const [title, change] of Object.entries(FORESEEABLE))
-        test(`${title}: no pod is replaced, and no client notices`, async (t) => {
+        test(`${title}: no pod is replaced, and no client sees an error`, async (t) => {
           const { errors, lost, replaced } = await breakAndRevert(scene, change, t)
           assert.deepEqual({ errors, lost, replaced }, { errors: 0, lost: 0, replaced: 0 })
         })
 
       for (const [title, change] of Object.entries(UNFORESEEABLE))
-        test(`${title}: the rolling update stops at the first pod`, async (t) => {
+        test(`${title}: the rolling update stops after one pod, and no row is lost`, async (t) => {
           const { errors, lost, replaced, promotions } = await breakAndRevert(scene, change, t)
           assert.deepEqual({ lost, replaced }, { lost: 0, replaced: 1 })
           if (numberOfInstances > 1) assert.deepEqual({ errors, promotions }, { errors: 0, promotions: 0 })

@@ -9,18 +9,18 @@ const deployment = (status: JsonObject): JsonObject => ({
 })
 const EXCEEDED = { type: 'Progressing', status: 'False', reason: 'ProgressDeadlineExceeded' }
 
-test('a pooler is in a rolling update while it has an old pod, or Kubernetes has not seen its template', () => {
+test("a pooler is in a rolling update while it has a pod of an old template, or while Kubernetes has not yet observed the Deployment's latest generation", () => {
   assert.equal(isRolling(deployment({})), true)
   assert.equal(isRolling(deployment({ replicas: 2, updatedReplicas: 2, observedGeneration: 1 })), true)
   assert.equal(isRolling(deployment({ replicas: 2, updatedReplicas: 2 })), false)
 })
 
-test('a new pooler that waits for a long restore is not in a rolling update, even after its progress deadline', () => {
+test('a pooler whose pods all have the current template but are not ready, as during a long restore, is not in a rolling update, even after its progress deadline', () => {
   const status = { replicas: 2, updatedReplicas: 2, readyReplicas: 0, conditions: [EXCEEDED] }
   assert.equal(isRolling(deployment(status)), false)
 })
 
-test('a pod that does not run is reported at once, and counts as a failure after the deadline', () => {
+test("a new pooler pod that does not run is reported at once, and the wait for it is overdue after the Deployment's progress deadline", () => {
   const containerStatuses = [{ state: { waiting: { reason: 'ErrImagePull', message: 'not found' } } }]
   const pods = [{ metadata: { name: 'old' } }, { metadata: { name: 'new' }, status: { containerStatuses } }]
   const cause = 'pod new does not run: ErrImagePull: not found'
@@ -36,11 +36,11 @@ test('a pod that does not run is reported at once, and counts as a failure after
   })
 })
 
-test('the failure of the previous template is not held against a corrected one', () => {
+test("an exceeded progress deadline from the Deployment's previous generation does not make the rolling update to a new template overdue", () => {
   assert.equal(poolerRollout(deployment({ observedGeneration: 1, conditions: [EXCEEDED] }), []).isOverdue, false)
 })
 
-test('the wait for an old pooler is overdue a minute after its grace period', () => {
+test('the wait for an old pooler pod to terminate is overdue a minute after its grace period has ended', () => {
   const deletionTimestamp = '2026-01-01T00:05:00Z'
   const at = (seconds: number, metadata: JsonObject) =>
     waitForEnd(

@@ -67,20 +67,20 @@ function step(changes: Partial<RolloutFacts>): string {
   }
 }
 
-test('a member that the forecast rules out gets the switchover only if there is no other', () => {
+test('a replica that the forecast calls unfit is chosen for a switchover only if there is no other replica', () => {
   const pods = [pod(0, { mustMove: true }), pod(1), pod(2)]
   const members = [member(0), member(1, { fitness: 'unfit' }), member(2, { lagBytes: 100 })]
   assert.equal(step({ pods, members }), 'db-0 to db-2')
   assert.equal(step({ pods, members: members.slice(0, 2) }), 'db-0 to db-1')
 })
 
-test('the member that the forecast says can take over gets the switchover, whatever the member keys say', () => {
+test('a replica that the forecast calls fit is chosen for a switchover, even if another one is listed as the synchronous standby and lags less', () => {
   const pods = [pod(0, { mustMove: true }), pod(1), pod(2)]
   const members = [member(0), member(1, { isSynchronous: true }), member(2, { fitness: 'fit', lagBytes: 100 })]
   assert.equal(step({ pods, members, isSynchronous: true }), 'db-0 to db-2')
 })
 
-test('a healthy and current cluster is left alone', () => {
+test('no step is taken in a healthy cluster whose pods all have the current template', () => {
   assert.equal(step({}), 'nothing')
 })
 
@@ -112,7 +112,7 @@ test('with synchronous replication only a synchronous standby takes over', () =>
   )
 })
 
-test('a pod that does not work is replaced at once when its template has changed', () => {
+test('an outdated pod that does not work is replaced first, without waiting for the cluster to be healthy', () => {
   const pods = [pod(0, old), pod(1, old), pod(2, { ...old, isReady: false })]
   const broken = member(2, { isHealthy: false, lagBytes: null })
   assert.equal(step({ pods, members: [member(0), member(1), broken] }), 'replace db-2')
@@ -122,7 +122,7 @@ test("the pod of a cluster's only member is replaced without a switchover", () =
   assert.equal(step({ wanted: 1, replicas: 1, pods: [pod(0, old)], members: [member(0)] }), 'replace db-0')
 })
 
-test('the leader leaves a node that is being drained, and does not go to another such node', () => {
+test('when the node of the leader is being drained, the switchover goes to a replica whose node is not being drained', () => {
   const pods = [pod(0, { mustMove: true }), pod(1, { mustMove: true }), pod(2)]
   assert.equal(step({ pods }), 'db-0 to db-2')
   assert.equal(step({ pods: [pod(0, { mustMove: true }), pod(1), pod(2)] }), 'db-0 to db-1')
@@ -149,13 +149,13 @@ test('no pod is replaced while no agent answers or a pod is terminating', () => 
 const waiting = (...ordinals: readonly number[]): RolloutFacts['restarts'] =>
   ordinals.map((ordinal) => ({ name: `db-${ordinal}`, isLeader: ordinal === 0, reasons: [] }))
 
-test('a parameter with which PostgreSQL does not start stops the restarts after the first member', () => {
+test('pending restarts begin with a replica, and do not continue while that replica is unhealthy after its restart', () => {
   assert.equal(step({ restarts: waiting(0, 1, 2) }), 'restart db-1')
   const members = [member(0), member(1, { isHealthy: false }), member(2)]
   assert.equal(step({ restarts: waiting(0, 2), members }), 'wait: member db-1 does not stream yet')
 })
 
-test('no member restarts while one runs with its last good parameters', () => {
+test('no member is restarted, and the wait is overdue, while a member has fallen back to its last good parameters', () => {
   const members = [member(0), member(1, { fallback: 'FATAL: out of memory' }), member(2)]
   assert.deepEqual(nextStep(facts({ restarts: waiting(0, 1, 2), members })), {
     kind: 'wait',
@@ -164,7 +164,7 @@ test('no member restarts while one runs with its last good parameters', () => {
   })
 })
 
-test('the leader does not restart first merely because it has read the new configuration first', () => {
+test('the leader is not restarted while a configuration change is still reaching the replicas, even if only its own restart is pending', () => {
   assert.match(step({ restarts: waiting(0), isSpreading: true }), /^wait/)
 })
 
@@ -176,7 +176,7 @@ test('a replica stays on a node that is only cordoned, because its volume may be
   assert.equal(step({ pods: [pod(0), pod(1, { mustMove: true }), pod(2)] }), 'nothing')
 })
 
-test('the leader leaves a drained node although another pod finds no room', () => {
+test("a switchover moves the leader off a node that is being drained, even while another member's pod is unschedulable", () => {
   const others = [pod(1), pod(2, { isReady: false, trouble: 'Unschedulable' })]
   const members = [member(0), member(1)]
   assert.equal(nextStep(facts({ pods: [pod(0, { mustMove: true }), ...others], members })).kind, 'switchover')
@@ -192,7 +192,7 @@ test('a rolling update does not go on while a new pod is ready only between two 
   assert.equal(nextStep(facts({ pods: [pod(0), pod(1), pod(2, shaky)] })).kind, 'nothing')
 })
 
-test('in strict mode the leader leaves a drained node only when its successor will have a standby', () => {
+test('in strict mode, the switchover away from a node that is being drained waits until a third member streams and can be the standby of the new leader', () => {
   const pods = [pod(0, { mustMove: true }), pod(1), pod(2)]
   const [leader, standby] = [member(0), member(1, { isSynchronous: true })]
   const strict = { protects: 'leader and standby', isSynchronous: true, pods } as const
@@ -204,32 +204,32 @@ test('in strict mode the leader leaves a drained node only when its successor wi
   assert.equal(step({ ...strict, members: starting, protects: 'leader' }), 'db-0 to db-1')
 })
 
-test('a cluster shrinks in stages if both the leader and its synchronous standby have to go', () => {
+test("if a scale-down would remove both the leader and its synchronous standby, the cluster first shrinks only as far as the leader's pod", () => {
   const members = [member(0, { isLeader: false }), member(1, { isLeader: true }), member(2, { isSynchronous: true })]
   assert.deepEqual(nextStep(facts({ wanted: 1, isSynchronous: true, members })), { kind: 'scale', to: 2 })
 })
 
-test('the leader leaves a drained node only in a maintenance window', () => {
+test('outside the maintenance windows, the switchover away from a node that is being drained waits', () => {
   assert.match(
     step({ pods: [pod(0, { mustMove: true }), pod(1), pod(2)], isInWindow: false }),
     /^wait.*maintenanceWindows/,
   )
 })
 
-test('a cluster does not shrink to a broken replica, and says what is wrong with it', () => {
+test('a scale-down waits and reports the problem if a broken replica would remain, but proceeds if it removes that replica', () => {
   const broken = { isHealthy: false, problem: 'the disk is full' }
   assert.match(step({ wanted: 2, members: [member(0), member(1, broken), member(2)] }), /^wait.*db-1.*disk is full/)
   assert.equal(step({ wanted: 2, members: [member(0), member(1), member(2, broken)] }), 'scale to 2')
   assert.equal(step({ wanted: 1, members: [member(0), member(1, broken), member(2)] }), 'scale to 1')
 })
 
-test('a stopped cluster starts with all members that it had', () => {
+test('a stopped cluster starts with as many pods as it had, even if the manifest now asks for fewer', () => {
   const stopped = { replicas: 0, stoppedWith: 3, pods: [], members: null }
   assert.equal(step({ ...stopped, wanted: 1 }), 'scale to 3')
   assert.equal(step({ ...stopped, wanted: 0 }), 'nothing')
 })
 
-test('a leader hands over to a member that has the logical slots, or the status says how to proceed without them', () => {
+test('a switchover goes to a replica whose logical slots are ready; without such a replica the operator waits and names the command that accepts the slot loss', () => {
   const lacking = { unreadySlots: ['cdc'] }
   for (const leader of [pod(0, old), pod(0, { mustMove: true })]) {
     const pods = [leader, pod(1), pod(2)]

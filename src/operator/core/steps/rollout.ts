@@ -13,7 +13,7 @@ export interface Pod {
   readonly isEnding: boolean
   /** Its node is being drained. */
   readonly mustMove: boolean
-  /** Says which disruption budget protects the pod by its labels. */
+  /** Which disruption budget selects the pod, according to the pod's labels. */
   readonly heldAs?: 'leader' | 'critical' | null
   /** It is missing if the pod is not scheduled. */
   readonly nodeName?: string
@@ -24,7 +24,7 @@ export interface Pod {
   /** Why Kubernetes does not run it. */
   readonly trouble: string | null
   readonly hasRestarted?: boolean
-  /** How a container has ended that was restarted a moment ago. */
+  /** Describes the crash of a container that has only just been restarted. */
   readonly recentCrash?: string | null
 }
 
@@ -62,7 +62,7 @@ export interface RolloutFacts {
   readonly wanted: number
   /** The StatefulSet's current `replicas`. */
   readonly replicas: number
-  /** A stopped cluster had this many pods. */
+  /** How many pods the cluster had before it was stopped. */
   readonly stoppedWith?: number
   readonly pods: readonly Pod[]
   /** It is `null` if no agent answers. */
@@ -87,11 +87,11 @@ export interface Wait {
   readonly kind: 'wait'
   readonly reason: string
   readonly isOverdue?: boolean
-  /** The wait becomes overdue after this time. A copy of the data has no such limit. */
+  /** The wait becomes overdue after this time. It is not set while a member copies the data, which may take any time. */
   readonly patienceMs?: number
   /** The operator waits because a pod or its member does not work. Any other wait is a normal part of a change. */
   readonly isForPods?: boolean
-  /** A container of that pod has crashed, so the pod is not merely slow to start. */
+  /** A container of the awaited pod has crashed, so the pod is not merely slow to start. */
   readonly hasCrashed?: boolean
 }
 
