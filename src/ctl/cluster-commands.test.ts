@@ -245,7 +245,7 @@ test("10 demote-cluster prints the leader's state every second until a standby l
   ])
 })
 
-test('promote-cluster sets partner_site.expect_backups and suggests backups --setup, unless backups or archiving are configured or declined', async () => {
+test('promote-cluster sets partner_site.expect_backups and suggests backups --setup, unless backups or archiving are configured or expect_backups is false', async () => {
   const promoted = async (config: JsonObject): Promise<readonly unknown[]> => {
     const standbyLeader = memberKey('10.20.0.11', { role: 'standby_leader' })
     const world = testWorld({ orders: { ...ORDERS, config, 'members/db1': standbyLeader } })

@@ -197,7 +197,7 @@ test('a replica whose rewind could not log in is a warning', async () => {
   assert.deepEqual(await doctor(checkup({ rewind_refusal: 'cannot log in as postgres' })), [1, 'warning rewind_login'])
 })
 
-test('a missing primary is the first finding, and the problem about the last leader is kept although its agent does not answer', async () => {
+test("without a primary, doctor reports that first, and still lists a problem that status reports for the last leader, although that member's agent does not answer", async () => {
   const verdict = { code: 'no-primary', sentence: 'No member may lead.' }
   const problems = [{ severity: 'error', member: 'db1', text: 'it led last', todo: 'Start its host.' }]
   const { code, findings } = await examined({ verdict, problems, silent: 'db1' })

@@ -14,6 +14,6 @@ test('a section of the top level that is indented into another section gets a wa
       ])
 })
 
-test('the section of a replica method may have any name', () => {
+test('a section under postgresql that may configure a method of creating replicas gets no warning, even if it has the name of a top-level section', () => {
   assert.deepEqual(warnings({ postgresql: { barman: { retries: 2 }, kubernetes: { command: 'copy' } } }), [])
 })

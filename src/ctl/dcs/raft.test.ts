@@ -74,7 +74,7 @@ test('raft remove and transfer report their success, and a refused change is an 
   assert.equal((await groupWorld([], () => THREE).run('raft', 'add')).code, 2)
 })
 
-test('a change that never completes fails after half a minute, with the last reason that the group gave', async () => {
+test('if the Raft group keeps postponing a change of its members, the command gives up and prints the last reason that the group gave', async () => {
   const never: RaftAnswer[] = Array.from({ length: 200 }, () => ({ kind: 'not now', reason: 'too few are there' }))
   const { err, code } = await groupWorld(never, () => THREE).run('raft', 'remove', 'c:1')
   assert.equal(err, 'Error: c:1: too few are there. See matriarchctl raft status\n')

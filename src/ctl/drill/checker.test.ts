@@ -27,7 +27,7 @@ test('acknowledged rows that the final primary lacks are reported as lost, even 
   assert.deepEqual([found.lost, found.outage.ms], [3, 4000], 'the late answer ends no outage')
 })
 
-test('a commit that got no answer, or a warning, is not reported as lost and does not end an outage', () => {
+test('a commit that got no answer, or that PostgreSQL answered with a warning, is not reported as lost and does not end an outage', () => {
   const doubtful: readonly Attempt[] = [
     { ...fromDb1, kind: 'unknown', seq: 1, error: 'Connection terminated', isAnswer: false },
     { ...fromDb1, kind: 'unknown', seq: 2000, error: 'Connection terminated', isAnswer: false },

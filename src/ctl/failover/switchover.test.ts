@@ -62,7 +62,7 @@ test('10 a scheduled switchover with --force sends the time as it was given', as
   })
 })
 
-test('a gentle switchover is requested only if routers can hold the clients', async () => {
+test('switchover --gentle is refused without a request if the leader lists no router that could hold its clients, and is sent to the leader otherwise', async () => {
   const plain = testWorld({ orders: ORDERS })
   const refused = await plain.run('switchover', '--gentle', '--force')
   assert.equal(refused.code, 1)

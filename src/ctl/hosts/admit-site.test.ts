@@ -23,7 +23,7 @@ function cluster(patch: JsonObject = {}) {
   return { config, change, run, folder, admit: (...argv: string[]) => run('admit-site', ...argv) }
 }
 
-test("admit-site adds pg_hba rules for the other site's hosts beside those of an existing host, keeps the user's rules and settings, and changes nothing when repeated", async () => {
+test("admit-site inserts pg_hba rules for the other site's hosts after the replication rule of this site's host, keeps the user's rules and settings, and changes nothing when repeated", async () => {
   const own = [
     'host all intern all reject',
     'hostssl replication replicator 192.0.2.11/32 cert',
@@ -57,7 +57,7 @@ test("the other site's servers are not counted as hosts of this cluster when mem
   assert.deepEqual(otherSiteHosts(config()), ['192.0.2.21', '2001:db8::2'])
 })
 
-test('a changed list of hosts replaces their pg_hba rules, and also standby_cluster.host unless the user has set that to something else', async () => {
+test('running admit-site again with other hosts replaces the pg_hba rules of the earlier hosts, and updates standby_cluster.host unless the user has changed that setting', async () => {
   for (const [host, wanted] of [
     ['192.0.2.21,2001:db8::2', '192.0.2.21,192.0.2.23'],
     ['balancer.example', 'balancer.example'],

@@ -106,7 +106,7 @@ test('a rotation is reported as unfinished by each member that trusts both CAs, 
   assert.equal(await reported(), null)
 })
 
-test('a rotation replaces no member certificate until the user confirms that the clients are ready', async () => {
+test('a CA rotation says that clients now need the file with the old and the new CA, and replaces no member certificate if the user then declines to go on', async () => {
   const { run, all, at, world } = cluster()
   const before = all('server.crt')
   world.input = ['n']

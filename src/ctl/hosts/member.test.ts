@@ -111,7 +111,7 @@ test("member replace with a new host at the lost host's address leaves the pg_hb
   assert.equal(file().raft.self_addr, '192.0.2.13:2380')
 })
 
-test('member remove lowers synchronous_node_count again, and warns that with two hosts left the loss of one can stop all writes', async () => {
+test('removing a fourth server lowers synchronous_node_count back to 1, and removing the third warns that the loss of one more host can stop all writes', async () => {
   const { member, config, lose, hosts } = cluster()
   await member('add', 'db4=192.0.2.14')
   assert.equal((await member('remove', '192.0.2.14')).code, 0)

@@ -169,7 +169,7 @@ test('a request for one member is not sent if an agent of another name answers, 
     assert.deepEqual(await sentTo(status), ['answered', 'GET /patroni', 'POST /restart'], status)
 })
 
-test("a request is sent neither to a member of the same name in another cluster, nor to a nameless agent whose address may be another member's", async () => {
+test('a request is not sent to a member of the same name in another cluster, nor to an agent that reports no name at a REST address that may reach the wrong member, such as a shared one', async () => {
   const outcome = async (patroni: object, more: { cluster?: string; isInDoubt?: boolean }): Promise<string> => {
     handle = (_, response) => response.end(JSON.stringify({ patroni }))
     const answer = await call(url, { ...POST, only: { name: 'n2', ...more } })

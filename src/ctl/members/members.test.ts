@@ -437,7 +437,7 @@ test('demote-cluster names the logical slots that it would drop, before it asks 
   assert.match(err, /A standby cluster drops its logical slots.*: cdc/)
 })
 
-test("reload, restart, reinit and flush give the REST client the member's name and cluster to verify, and say whether its address may lead to another member", async () => {
+test("each changing request of reload, restart, reinit and flush carries the intended member's name and cluster, and is marked as possibly reaching the wrong agent if that member's REST address is a loopback address or is shared with another member", async () => {
   const scheduled = { scheduled_restart: { schedule: '2031-01-01T00:00:00+00:00' } }
   for (const [host, isInDoubt] of [
     ['10.20.0.12', false],
@@ -454,7 +454,7 @@ test("reload, restart, reinit and flush give the REST client the member's name a
     }
 })
 
-test("a status that carries another member's name counts as no answer", async () => {
+test("if another member's agent answers at a member's REST address, version and migrate report the member as not answering, and name the one that answered", async () => {
   const world = testWorld({ orders: ORDERS })
   world.answer = () => answered(200, '{"state":"running","patroni":{"name":"db1","version":"4.1.4"}}')
   assert.match((await world.run('version', 'orders')).out, /db1: Patroni 4.1.4\ndb2: failed .* db2 leads to db1\n/)

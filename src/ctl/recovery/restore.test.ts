@@ -177,7 +177,7 @@ test('restore reinitializes a delayed replica at once, instead of waiting for it
   assert.match(out, /db2 has a delayed or paused replay, and is reinitialized\n.*Success/s)
 })
 
-test('a rerun that only finishes an interrupted restore says that later commits are kept, and how to restore again', async (t) => {
+test("if an interrupted restore had already replaced the leader's data, a rerun finishes it, says that the commits made since then are kept, and says how to restore again", async (t) => {
   const { world, dataDir } = afterSwap(t, {})
   const { code, out } = await world.run(...RESTORE)
   assert.deepEqual([code, existsSync(noteFile(dataDir))], [0, false])

@@ -64,7 +64,7 @@ test('raft add refuses a host on a later timeline, even if that host does not kn
 test('after matriarchctl recover, raft add refuses a host that it cannot reach to check its timeline', async () =>
   assert.match(await add(null), /Nothing was changed: db2:2380 .*ECONNREFUSED/))
 
-test('raft add refuses a host that an earlier matriarchctl recover left out, because recovered_timeline describes only the latest run', async () =>
+test('after two runs of matriarchctl recover, raft add refuses a host of the Raft group that the first run replaced, because it cannot tell whether that host was promoted since', async () =>
   assert.match(await add(surveyOf('older', 2)), /unknown whether db2 was promoted/))
 
 test('raft add refuses a PostgreSQL host that no replication rule in pg_hba admits, but needs no such rule for a witness', async () => {

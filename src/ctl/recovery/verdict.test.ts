@@ -220,7 +220,7 @@ test('the Raft group that recover founds keeps the configuration, history, timel
   })
 })
 
-test("a second run of recover raises recovered_at and the Raft log index, and takes the agent's configuration if the Raft log has none", () => {
+test("a second run of recover sets a higher recovered_at than the first even if the clock is behind, keeps the highest known Raft log index, and uses the agent's copy of the dynamic configuration if the Raft log has none", () => {
   const own = member(3, { dynamic: { ttl: 25, recovered_at: 900 } }, { successor: SUCCESSOR, keys: [] })
   const { keys, replaces, lastIndex } = newGroup(facts({ own }, {}), { group: 'third', prefix: '/s/', wallMs: 5_000 })
   assert.deepEqual([replaces, lastIndex], [['old', 'new'], 1e9 + 5])

@@ -76,7 +76,7 @@ const UPGRADE = {
 const AT_THE_END = ['2', '0/5000028', '1700000000', 't']
 const FOLLOWS = { standby_cluster: { host: 'west1', port: 5432 }, backup: { storage_id: 'a' } }
 
-/** Sets up a site whose partner has another system identifier, 8, and has the upgrade record `record` in its data directory. */
+/** Sets up a site whose partner has another system identifier, 8. The partner's data directory has `record`, which describes its in-place upgrade. */
 function besideUpgraded(
   config: JsonObject,
   record: JsonObject | null,
@@ -135,7 +135,7 @@ test("--rejoin keeps the old data of a standby cluster's member, unless their WA
   }
 })
 
-test('after an upgrade of the partner, --rejoin marks the data that an earlier --rejoin has copied for deletion, without checking their WAL', async () => {
+test("if a site has already rejoined as a standby cluster and its partner then gets a major upgrade, --rejoin marks the members' data for replacement without checking where their WAL ends", async () => {
   const world = besideUpgraded(REJOINED, UPGRADE, [], [])
   assert.equal((await world.run(...REJOIN, '--force')).code, 0)
   assert.match(JSON.stringify(world.written), /"replaces":\["east1"\]/)

@@ -255,7 +255,7 @@ test('a rollback does not promote a member that lacks WAL of the last primary', 
   assert.match(reasonOf(new Command('1', east, west).look()), /may lack commits of its last primary east1/)
 })
 
-test('a demoted cluster is promoted again only if the other cluster of its swap confirms the rollback', () => {
+test('the rollback of a half-finished swap is refused if the second cluster given is not the one of that swap, or has its name but no record of the swap', () => {
   const [east, west] = clusters()
   drive(west, east, /Promote/)
   assert.match(reasonOf(new Command('1', east, new Model('north', WEST)).look()), /unfinished swap with cluster west/)

@@ -5,7 +5,7 @@ import { later } from '../../cluster/time.ts'
 import { type Answer, Gateway, NOWHERE, type Request } from '../../http/gateway.ts'
 import { OwnSession } from './session.ts'
 
-test('after Consul has refused the token for a while, a new session still belongs to the separate catalog node, not to the node of the local Consul agent', async (t) => {
+test("once Consul accepts an ACL token that it refused before, the new session is created on the cluster's own catalog node, not on the node of the local Consul agent", async (t) => {
   const parts = {
     clock,
     log: new LogBook(),

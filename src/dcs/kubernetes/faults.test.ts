@@ -133,7 +133,7 @@ test('6.4 a renewal that the server forbids or asks to retry later does not coun
   value(await a.renew(value(await a.load(budget(2000))), budget(2000)))
 })
 
-test('a member that takes the lock checks the keys that decided the election, and does not list the pods of the namespace', async () => {
+test('when a member takes the lock on condition that the sync and status keys are unchanged, it only writes the leader object and reads the sync object, and lists no pods', async () => {
   const a = await open('a')
   const { sync, status } = value(await a.load(budget(2000)))
   server.requests.length = 0

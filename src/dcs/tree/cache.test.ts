@@ -60,7 +60,7 @@ test('after the DCS was restored from a backup, a listing with older revisions r
   assert.notEqual(cache.apply(put('leader', 'c', 21)), undefined)
 })
 
-test('the listing of a restored DCS replaces a newer cached key, even if the revision of the DCS has already passed the last one seen', () => {
+test('after the DCS was restored from a backup, a listed key replaces a cached one of a higher revision, even if the overall revision of the DCS is already higher than before the restore', () => {
   const cache = new Cache()
   list(cache, [put('leader', 'a', 90)], 100)
   list(cache, [put('leader', 'b', 60)], 150)

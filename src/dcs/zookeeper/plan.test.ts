@@ -20,7 +20,7 @@ function steps(key: string, to: NewValue | null, found: Record<string, Node>, wh
     .join(', ')
 }
 
-test('with strictVersion, a write of the leader key also raises the version of the initialize znode, and a deletion checks both versions', () => {
+test('for fast failover (strictVersion), a write of the leader znode also raises the version of the initialize znode, and a deletion of the leader znode checks the versions of both', () => {
   const found = new Map([
     ['leader', node('a', 7n)],
     ['initialize', node('1')],
@@ -61,7 +61,7 @@ test('a write sets, recreates or only checks a znode, depending on the session t
   for (const [what, actual, expected] of table) assert.equal(actual, expected, what)
 })
 
-test('the write of the leader key checks the keys that decided the election in the same transaction, including that a missing key is still missing', () => {
+test('the transaction that creates the leader key also checks that the status and sync keys are as the member read them, including that a missing key is still missing', () => {
   const when: Condition[] = [
     { kind: 'absent', key: 'leader' },
     { kind: 'version', key: 'status', version: version('9') },
