@@ -12,7 +12,7 @@ const JOBS = [
   { name: 'alone', seconds: 2, cpus: Number.POSITIVE_INFINITY },
 ]
 
-test('jobs start longest first, use no more CPUs than allowed, and run one after the other if they have the same lane', async () => {
+test('jobs start longest first, use no more CPUs than allowed, and never run at the same time as a job of the same mutually exclusive group (lane)', async () => {
   const running = new Set<string>()
   const atEachStart: string[] = []
   const work = async ({ name, seconds }: (typeof JOBS)[number]) => {

@@ -6,7 +6,7 @@ const HOST = { '/proc/meminfo': 'MemFree: 100 kB\nActive(file): 600 kB\nInactive
 const room = (files: Readonly<Record<string, string>>, hasReaders: boolean, ownBytes = 0): number =>
   cacheRoom((path) => files[path] ?? null, { hasReaders, ownBytes })
 
-test('cache warming may fill 3/4 of the free memory and page cache, but if sessions read from the standby, only half of what is not their active page cache', () => {
+test('cache warming may fill 3/4 of the free memory plus page cache, but if sessions read from the standby, their active page cache is left out and the share is 1/2', () => {
   assert.equal(room(HOST, false), 750 * 1024)
   assert.equal(room(HOST, true), 200 * 1024)
   assert.equal(room(HOST, true, 200 * 1024), 300 * 1024)

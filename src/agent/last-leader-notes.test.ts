@@ -19,7 +19,7 @@ const RECOVERED = viewFromKeys(
   ),
 )
 
-test("the name of the last leader is journalled after the agent's first read of the DCS and after each DCS outage, ahead of the next step", () => {
+test("after the agent's first read of the DCS and after each DCS outage, the next journal entry names the member that the DCS shows as the last leader", () => {
   const steps: string[] = []
   const record = (event: JournalEvent): void =>
     void steps.push(event.what === 'last leader' ? JSON.stringify(event.detail) : 'step')

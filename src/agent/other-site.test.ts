@@ -201,7 +201,7 @@ for (const [site, config] of [
       }
     })
 
-    test('another system identifier in the other site is reported, and --rejoin is advised only for another major version', async () => {
+    test('another system identifier in the other site is reported, and demote-cluster --rejoin is advised only if that site also runs another major version', async () => {
       const sites = new Sites(config)
       const foreign = { ...sites.a, systemIdentifier: '8' }
       Object.assign(sites, { a: { ...foreign, major: 18 }, b: SILENT, showsStream: false })
@@ -279,7 +279,7 @@ test('when the standby site is promoted, what it knew about the other site is di
   assert.deepEqual([reasons(state), state.problems[0]?.command], [['two_primary_sites'], null])
 })
 
-test('if both sites are primary sites and their system identifiers differ, --rejoin is not advised, because the other site may be the upgraded one', async () => {
+test('if both sites are primary sites and their system identifiers differ, demote-cluster --rejoin is not advised, because the other site may have had a major upgrade', async () => {
   const sites = new Sites()
   sites.a = { kind: 'primary', systemIdentifier: '8', major: 18 }
   const state = await sites.after(20)

@@ -62,14 +62,14 @@ test('Prometheus scrapes cause no reads of the DCS', async () => {
   assert.equal(store.reads, 0)
 })
 
-test("the DCS is not reported as silent if the probe's own connection has never had an answer", async () => {
+test('the DCS is not reported as silent if the separate connection that probes it has never had an answer', async () => {
   const { store, probe, ask } = scene()
   store.hangs = true
   await ask(20, 1000)
   assert.equal(probe.silentForMs, null)
 })
 
-test('a connection of the probe that keeps failing, as after a change of password, is replaced after a minute', async () => {
+test('if the connection that probes the DCS keeps failing, as after a change of password, it is replaced after a minute', async () => {
   const { store, probe, ask } = scene()
   await ask(5, 1000)
   store.hangs = true

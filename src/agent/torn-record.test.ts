@@ -18,7 +18,7 @@ test("a standby is recognized as waiting for the rest of a torn WAL record if it
   assert.ok(waits(7 * SEGMENT, END - 200))
 })
 
-test('the primary does not switch WAL segments for a standby that streams, lags, or has replayed more than the primary has', () => {
+test("a standby that streams, lags, or has replayed beyond the end of the primary's WAL is not mistaken for one that waits for the rest of a torn WAL record", () => {
   assert.ok(!waits(5 * SEGMENT, 5 * SEGMENT, 5 * SEGMENT))
   assert.ok(!waits(4 * SEGMENT, 3 * SEGMENT))
   assert.ok(!waits(END + 100, END))

@@ -19,12 +19,12 @@ async function ask(path: string, group: Omit<RaftGroup, 'self'>): Promise<string
   return String((await waitingAnswer(agent, request, { wallMs: 0, page: async () => null })).body)
 }
 
-test('an agent that waits for a Raft majority counts as unreachable in an election, and does not vouch that its server is stopped', async () => {
+test('the answer to GET /patroni of an agent that waits for a Raft majority makes an election treat that member as unreachable, not as stopped', async () => {
   const body = await ask('/patroni', { members: voters(true, false, false) })
   assert.deepEqual(readPeerStatus('db1', body), { kind: 'unreachable', name: 'db1' })
 })
 
-test("an agent that waits for a Raft majority tells a router why, in an answer that cannot be mistaken for Patroni's", async () => {
+test("an agent that waits for a Raft majority answers a router's GET /routing with that reason as plain text", async () => {
   assert.match(await ask('/routing', { members: voters(true, false, false) }), /^its agent waits for a Raft majority/)
 })
 

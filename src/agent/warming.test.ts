@@ -62,7 +62,7 @@ test('a standby that can be promoted waits 10 s before it asks a new leader for 
   assert.deepEqual(warming.warmth, { ratio: 1, obstacle: null })
 })
 
-test('warming leaves page cache to the sessions that read from a standby, unless its statistics show that there are none', async () => {
+test("cache warming assumes that sessions read from the standby, and so need page cache, unless PostgreSQL's count of blocks read shows that there are none", async () => {
   const { world, cycles } = standby()
   const hasReadersInNextRound = async (): Promise<boolean | undefined> => {
     await cycles(CYCLES_PER_ROUND)

@@ -12,14 +12,14 @@ function callOn(destroyed: boolean) {
   return { signal, waiting, wire }
 }
 
-test('a request is in the set of waiting requests until its client disconnects, which aborts its signal', () => {
+test('a waiting request is registered, so that a stop of the server can abort it, and is aborted and unregistered when its client disconnects', () => {
   const { signal, waiting, wire } = callOn(false)
   assert.deepEqual([signal.aborted, waiting.size], [false, 1])
   wire.emit('close')
   assert.deepEqual([signal.aborted, waiting.size], [true, 0])
 })
 
-test('a request whose client has disconnected already is not added to the set of waiting requests', () => {
+test('a request whose client has already disconnected is aborted at once, and is not registered with the server as waiting', () => {
   const { signal, waiting } = callOn(true)
   assert.deepEqual([signal.aborted, waiting.size], [true, 0])
 })

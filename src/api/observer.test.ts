@@ -139,7 +139,7 @@ describe('the fresh observations that an election asks for', () => {
   })
 })
 
-test('after a change of role the agent is asked for a new observation, and not for a cached one', async () => {
+test('after a change of role, a REST request makes the agent query PostgreSQL anew instead of using its cached result', async () => {
   const ages: number[] = []
   const observe = async (maxAgeMs: number): Promise<ObservationOutcome> => {
     ages.push(maxAgeMs)

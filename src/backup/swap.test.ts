@@ -33,7 +33,7 @@ test('the leftovers of an interrupted or earlier restore are reported with the r
   assert.equal(await swapObstacle(dataDir), null)
 })
 
-test('an exchange of data directories that was interrupted between its renames is completed, and one that has not begun is not made', async (t) => {
+test('if putting restored data in place was interrupted after the old data were moved aside, it is completed, but if they were not moved yet, they stay in place', async (t) => {
   const dataDir = place(t)
   const content = (): string => readFileSync(join(dataDir, 'PG_VERSION'), 'utf8')
   assert.deepEqual([await completeSwap(dataDir), content()], [false, 'old'])

@@ -18,7 +18,7 @@ test('the five longest silences between heartbeats are kept, each with the time 
   assert.equal(silences.summary(at(now)).observedMs, 2800)
 })
 
-test('the observed time is the time that the recorded silences cover, with overlaps counted once and the gaps between them left out', () => {
+test('the total time for which heartbeats were observed is the sum of the recorded silences, with overlaps counted once and the time between them left out', () => {
   const silences = new Silences()
   assert.deepEqual(silences.summary(at(0)), { observedMs: 0, longest: [] })
   silences.note(at(0), at(110))

@@ -358,7 +358,7 @@ test('3.10 each spelling of the watchdog mode is understood, and an unknown one 
   )
 })
 
-test('keys without effect are reported with file and line, and unchanged findings are not repeated', () => {
+test('keys without effect are reported with file and line, but not again when only the dynamic configuration changes', () => {
   const text =
     'ttl: 20\nlog: {levle: x}\npostgresql:\n  use_slots: true\n  parameters: {max_connections: 5}\n  wal_e: {command: x}\n  authentication: {rewind: {foo: x}}'
   assert.deepEqual(warnings(text), [

@@ -143,7 +143,7 @@ test('a client that polls like a router but never confirms a hold delays the fir
   assert.equal(await stop(3000), 3000)
 })
 
-test('when the hold for a planned stop ends, routers are told that the stopped server is away, even if it was last observed as writable', async () => {
+test('when routers no longer have to hold their clients for a planned stop, they get the state "away" for the stopped server, even if it was last observed as writable', async () => {
   const { server, routing, ask } = member()
   const { seq } = await ask()
   void ask(seq)
@@ -168,7 +168,7 @@ test('a router of another cluster is answered at once, and no primary waits for 
   assert.equal((await routing.hold('switchover', 5000, NEVER)).routers, 0)
 })
 
-test('in an upgrade, a router has moved its clients to this cluster only once it reports that with the current epoch number of the upgrade', async () => {
+test('in an upgrade, the agent waits for each router to confirm that it sends its clients here, and ignores a confirmation whose epoch (the count of moves between the two clusters) is not the current one', async () => {
   const { clock, routing, ask } = member()
   await ask()
   const missing = routing.awaitArrivals(['app1', 'elsewhen', 'silent'], 5000, NEVER)

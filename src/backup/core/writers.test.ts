@@ -41,7 +41,7 @@ test('a copied cluster may write to a repository that has no backups, writers or
   assert.equal(verdict({ writers: ['other', 'ours'] }, false), 'listed')
 })
 
-test("with backup.take_over, a copied cluster becomes the repository's writer only if the former writer has been quiet since that time and their timelines cannot collide", () => {
+test("a copied cluster becomes the repository's writer only if the former writer has written nothing since the time in backup.take_over, and their timeline numbers cannot collide", () => {
   const takeOverMs = 3 * HOUR
   assert.equal(verdict({ takeOverMs }, false), 'needs listing')
   assert.equal(verdict({ takeOverMs }), 'taken over')
@@ -62,14 +62,14 @@ test('a copied cluster takes a repository over only after its agent has seen it 
   assert.equal(verdict({ takeOverMs, timelines: [1, 5], use: { ...USE, highestTimeline: 4 } }), 'taken over')
 })
 
-test("in a repository with WAL but no backup, that WAL is not taken for the copied cluster's own if its archive_command waits until it is listed as a writer", () => {
+test('a copied cluster whose archive_command archives nothing until the cluster is listed as a writer is refused a repository with WAL but no backup, because that WAL cannot be its own', () => {
   const repository = { backups: [] }
   const use = { ...USE, lowestTimeline: 4, highestTimeline: 4 }
   assert.match(verdict({ repository, use, isGuarded: true }), /a repository of its own/)
   assert.equal(verdict({ repository, mark: { id: 'ours', forkedAbove: 0 } }), 'unused')
 })
 
-test("a copied cluster that was refused the repository before a major upgrade is also refused the new version's empty prefix, until backup.take_over is set to a later time", () => {
+test("a copied cluster that was refused its source's repository before a major upgrade is also refused the empty storage prefix for the new version, until backup.take_over is set to a time after that refusal", () => {
   const mark = { id: 'ours', forkedAbove: 0, upgradedRefusedMs: 2 * HOUR }
   const upgraded = { mark, repository: { backups: [] }, use: null, isPlaceByVersion: true }
   assert.match(verdict({ ...upgraded, takeOverMs: HOUR }), /refused this cluster before the upgrade/)

@@ -118,7 +118,7 @@ test("storage settings from backups --setup go into pgBackRest's file only once 
   assert.ok(keeper.serves(facts.plan))
 })
 
-test('a member accepts storage settings from another member only if the DCS has their ID', async (t) => {
+test('a member refuses storage settings from another member if they do not match the storage ID in the DCS', async (t) => {
   const other = { ...STORAGE, s3: { ...S3, endpoint: '127.0.0.1:2' } }
   const { keeper, facts, file, configured } = member(t, standIn(`echo '${WITH_STANZA}'`), other)
   assert.match((await configured()) ?? '', /no other member hands over the repository's settings \(n2: status 200\)$/)

@@ -13,7 +13,7 @@ import { type Trial, tryRepository } from './trial.ts'
 
 const skip = withoutPgBackRest(await postgresBinDir())
 
-test('the repository of a site that wrote on after its partner was promoted is refused', {
+test('the storage check of a promoted site refuses a repository into which the former primary site has archived WAL from after the promotion', {
   skip,
   timeout: 180_000,
 }, async (t) => {

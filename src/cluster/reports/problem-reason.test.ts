@@ -87,7 +87,7 @@ test('the problem texts of earlier releases are mapped to their reasons', () => 
   for (const [code, text, reasons] of RELEASED) assert.deepEqual(reasonsOf({ code, text }), reasons, text)
 })
 
-test('a phrase that implies a reason for one problem code implies none in the text of a problem with another code', () => {
+test("reason codes are derived from a problem's text only for the matching problem code, so a text about half-rewound data in a backup_fails problem gives none", () => {
   assert.deepEqual(reasonsOf({ code: 'backup_fails', text: '/data is half rewound, and cannot be moved aside' }), [])
 })
 

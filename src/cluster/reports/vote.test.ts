@@ -28,14 +28,14 @@ const viewOf = (keys: Readonly<Record<string, string>>): ReturnType<typeof viewF
 const view = viewOf(KEYS)
 const VOTER = { view, proof: { run: runOf(RESTARTED), end: walEnd(900) }, isIncomplete: false }
 
-test("a vote reports the WAL end that the agent has established earlier, or a later received LSN, but forgets that WAL end once a backend crash has restarted the server's processes", () => {
+test("a standby's vote reports the last known end of its WAL, or its received LSN if that is higher, but no position once a backend crash has restarted the server's processes", () => {
   assert.equal(voteOf(RESTARTED, VOTER).walEnd, 900)
   assert.equal(voteOf({ ...RESTARTED, receivedLsn: lsn(950) }, VOTER).walEnd, 950)
   assert.equal(voteOf({ ...RESTARTED, activity: { startupWait: null, checkpointerPid: 8 } }, VOTER).walEnd, null)
   assert.equal(voteOf(RESTARTED, { ...VOTER, proof: null }).walEnd, null)
 })
 
-test('a vote has no WAL position if the data directory may lack WAL, or the agent has not read it yet', () => {
+test('a vote has no WAL position if the data directory may lack WAL, or if the agent does not know yet whether it does', () => {
   assert.equal(voteOf(RESTARTED, { ...VOTER, isIncomplete: true }).walEnd, null)
   assert.equal(voteOf(RESTARTED, { ...VOTER, isIncomplete: null }).walEnd, null)
 })
@@ -81,7 +81,7 @@ test('a vote includes the replayed position with its timeline, but not after the
   assert.equal(voteOf({ ...RESTARTED, postmasterStartTime: 'later' }, voter).replayed, undefined)
 })
 
-test('a vote has heardTimeline only if the agent has heard of a timeline that the DCS lacks', () => {
+test("a vote carries a timeline that the standby's agent knows of but the DCS lacks, as after a restore of the DCS, and otherwise omits that field", () => {
   const heard = (voter: Parameters<typeof voteOf>[1]) => parseVote(printVote(voteOf(RESTARTED, voter)))?.heardTimeline
   assert.deepEqual([heard({ ...VOTER, heardTimeline: timeline(3) }), heard(VOTER)], [3, undefined])
 })

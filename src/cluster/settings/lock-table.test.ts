@@ -10,7 +10,7 @@ test('only a cluster that is created on PostgreSQL 19 or later, or is upgraded f
   assert.deepEqual([needsMoreLocks(null, 18), needsMoreLocks(17, 18), needsMoreLocks(19, 20)], [false, false, false])
 })
 
-test('the default max_locks_per_transaction is doubled, but a configured value only if the caller asks for that, and its name keeps its letter case', () => {
+test('withDoubledLocks doubles the default max_locks_per_transaction, doubles a configured value only in the mode "any value", and keeps the letter case of the configured name', () => {
   assert.deepEqual(withDoubledLocks({}, 'default only'), {
     postgresql: { parameters: { max_locks_per_transaction: 128 } },
   })

@@ -11,7 +11,7 @@ test("a reported timeline that is implausibly far above the server's own is igno
   assert.equal(highestCredible(own, [null, timeline(9), undefined, timeline(8)]), 9)
 })
 
-test('if a history file has a switchpoint above that of a later timeline, as after a PITR, it is lowered to the later one, and the written LSN stays available', () => {
+test('a switchpoint in a history file that is above that of a later timeline, as after a PITR, is parsed as the later one, and the LSN that the file states is kept as well', () => {
   for (const [written, real] of [
     [[], []],
     [
