@@ -289,7 +289,9 @@ test("if the agent's postmaster is not the guarded server, the agent tries to ki
   assert.notEqual(parseLeaseRecord(readFileSync(file))?.deadlineMs, 0)
 })
 
-test('a guard whose file is damaged stays armed if the kill of its server fails', { skip }, async (t) => {
+test("if the lease file is damaged and the agent can neither find nor kill the guarded server, the agent's attempt to disable the guard leaves it running", {
+  skip,
+}, async (t) => {
   const server = await fakeServer(t)
   const { file } = setUp(t, server)
   let isFound = true

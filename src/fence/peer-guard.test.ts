@@ -79,25 +79,29 @@ test(
   },
 )
 
-test('isWatching(true) does not look up the postmaster as long as the guarded process exists', options, async (t) => {
-  const { directory, server, exited } = await setUp(t)
-  let [asked, running]: [number, Rig['server'] | null] = [0, server]
-  const postmaster = (): typeof running => {
-    asked += 1
-    return running
-  }
-  const file = async (): Promise<string> => join(directory, 'lease')
-  const guard = new PeerLeaseGuard({ program: PROGRAM, file }, { clock: systemClock, log, postmaster })
-  await guard.bind(inMs(3000), 60_000, TERMS)
-  asked = 0
-  assert.deepEqual([guard.isWatching(true), asked], [true, 0])
-  running = null
-  assert.equal(guard.isWatching(), false)
-  process.kill(-server.pid, 'SIGKILL')
-  await exited
-  assert.deepEqual([guard.isWatching(true), asked], [false, 2])
-  await guard.unbind()
-})
+test(
+  'the check by process ID of whether the server is still guarded looks up the current postmaster only once the guarded process has exited',
+  options,
+  async (t) => {
+    const { directory, server, exited } = await setUp(t)
+    let [asked, running]: [number, Rig['server'] | null] = [0, server]
+    const postmaster = (): typeof running => {
+      asked += 1
+      return running
+    }
+    const file = async (): Promise<string> => join(directory, 'lease')
+    const guard = new PeerLeaseGuard({ program: PROGRAM, file }, { clock: systemClock, log, postmaster })
+    await guard.bind(inMs(3000), 60_000, TERMS)
+    asked = 0
+    assert.deepEqual([guard.isWatching(true), asked], [true, 0])
+    running = null
+    assert.equal(guard.isWatching(), false)
+    process.kill(-server.pid, 'SIGKILL')
+    await exited
+    assert.deepEqual([guard.isWatching(true), asked], [false, 2])
+    await guard.unbind()
+  },
+)
 
 test('a restarted agent takes over the guard of a suspended server, and can resume that server', options, async (t) => {
   const { newGuard, untilBoth, directory } = await setUp(t)

@@ -416,7 +416,7 @@ test('after a slow DCS answer the watchdog fires before the lease ends, and the 
   assert.deepEqual(told, ['alive', 'timeout 25', 'alive'])
 })
 
-test("the fence's firesAt is the earlier of the deadlines of the watchdog and the lease guard, using the timeout that the device has confirmed", async () => {
+test('the fence reports that it will fire at the earlier of the deadlines of the watchdog and the lease guard, using the timeout that the watchdog device has confirmed', async () => {
   let time = 0 as Instant
   const { open } = fakeDevice({ timeout: () => 16 })
   const device = new Watchdog({ settings: () => SETTINGS, driver: () => open, log: recorded(), now: () => time })

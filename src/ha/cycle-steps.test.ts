@@ -95,7 +95,7 @@ test('a member that adopts a running primary writes the config key in the same c
   assert.ok(s.did('config'))
 })
 
-test('a pause disables the fence of a primary, and the flag that the pause has just ended is cleared in the first cycle after it', async () => {
+test('a pause disables the fence of a primary, and the agent treats only the first cycle after the pause as the one that resumes the cluster', async () => {
   const s = new Scene().primary()
   await s.cycle()
   s.config({ pause: true })
@@ -274,7 +274,7 @@ test('the cycle that begins a promotion does not wait for the promotion to end',
   assert.equal(s.nowMs, before)
 })
 
-test('the timers of an election start again if the DCS has not been read for ttl', async () => {
+test('if the DCS has not been read for ttl, a member counts the time for which the lock has been free, and its waits for other candidates, from zero again', async () => {
   const s = new Scene().leader(null)
   s.tags = { nofailover: true }
   await s.cycle()

@@ -410,7 +410,7 @@ test('no failover is reported when an agent starts and sees the current leader',
   )
 })
 
-test("a demotion in a DCS outage stays the main incident when another member's agent starts soon afterwards, and the two are not merged", () => {
+test("a demotion in a DCS outage is not merged with the start of another member's agent soon afterwards, and remains the last incident that matters to a DBA", () => {
   const db3: MemberJournal = {
     member: 'db3',
     records: [
@@ -672,7 +672,7 @@ test('an outage names the member that led last, not an earlier leader whose jour
   assert.match(headline(outlived, n2), /Up to 1 min 50 s: without a primary/)
 })
 
-test('if the only journal is from a member that had not read the DCS for a while, the leader\'s loss is reported as "before" a time, with the last leader that the DCS names', () => {
+test('if the only journal has a gap in which the leader was lost, the report says only that the loss came "before" the end of the gap, and takes the name of the lost leader from the DCS', () => {
   const read = step(200_000, 'saw', 'last leader', { member: 'n2', hasKey: false })
   const back = cycle(200_100, 'follow-not-healthiest', '', read, step(200_000, 'saw', 'leader', LOST('n1')))
   assert.match(headline({ member: 'n3', records: [following(0), back] }), /^Leader lost, no failover before .*: n2\n/)

@@ -220,7 +220,7 @@ describe('the verdict on whether clients can write', () => {
       assert.deepEqual([rule?.name, `${code}: ${sentence}`], [name, said])
     })
 
-  test('in a synchronous mode the verdict allows a member that has just started up to ttl to take over only if fast failover is on', () => {
+  test('without a primary in a synchronous mode, the verdict warns that a newly started member may need up to ttl to take over only if fast failover is on', () => {
     const [scene = assert.fail()] = CASES['no member is a primary'] ?? []
     const sentence = (fast: boolean): string => {
       const config = { synchronous_mode: true, fast_failover: fast }
@@ -710,7 +710,8 @@ describe('one fault is listed once', () => {
     ],
   ]
   for (const [n3, said] of cases)
-    test(`the only item is "${said}"`, () => assert.deepEqual(told({ members: { n3 } }), [said]))
+    test(`with one fault on n3, the list of problems has only the item "${said}"`, () =>
+      assert.deepEqual(told({ members: { n3 } }), [said]))
 
   test('a broken archive and the full disks that it has caused form the first item, and an unrelated fault is a separate item', () => {
     const full = { disks: [retaining('the archiver', 0)] }
@@ -827,7 +828,7 @@ test('in a paused cluster without a primary, status advises starting the last le
   assert.deepEqual(commands({ n1: stopped, n3: closed }), ['resume'])
 })
 
-test('in a pause the advice for a stopped server says that the agent will not start it; the advice for a missing successor has no empty sentence', () => {
+test('in a pause the advice for a stopped server says that the agent will not start it; the advice when no member could take over is only that losing the leader leaves no primary', () => {
   const scene = { members: { n3: replica({ state: 'stopped', xlog: null }) }, config: { pause: true }, fit: [] }
   assert.equal(
     stateOf(factsOf(scene)).problems[0]?.todo,
@@ -1087,7 +1088,7 @@ describe('without a primary', () => {
   })
 })
 
-test('a diverged member shows no lag, and the forecast says what its takeover loses', () => {
+test('a diverged member is shown without a lag, and the forecast says that its takeover would lose all commits since it diverged', () => {
   const n2 = replica({ replication_state: null, timeline: 3, xlog: { replayed_location: WAL + 500 } })
   const state = stateOf(factsOf({ members: { n2 }, keys: { history: [[3, WAL - 500, '']] }, fit: ['n2'] }))
   const row = state.members.find(({ name }) => name === 'n2')

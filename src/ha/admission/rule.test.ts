@@ -27,7 +27,7 @@ test('a leader stops waiting for its standbys once as many of them have its WAL 
   assert.equal(verdict([at('c', 1000)], 0, { keyOf: 'b', voters: ['a'], quorum: 0 }), 'replicated')
 })
 
-test("after a second, one standby with all of the leader's WAL ends the wait, even if it is not synchronous or a commit needs two standbys", () => {
+test('after a second, a leader stops waiting for its standbys if one of them has all its WAL, even if that standby is not synchronous or a commit needs two', () => {
   assert.equal(verdict([at('b', 1000), at('c', 900)], 1000, { quorum: 0 }), 'replicated')
   assert.equal(verdict([at('d', 1000), at('e', 10)], 1000, {}, 0), 'replicated')
   assert.deepEqual([verdict([at('d', 1000)]), verdict([at('d', 1000)], 1000)], ['wait', 'replicated'])

@@ -57,7 +57,7 @@ test('no cluster is created until every member in bootstrap.members is present a
   assert.deepEqual(s.problems.list, [])
 })
 
-test('if this agent has seen a member with the Raft log of an earlier group, a bootstrap request is refused for that reason, and no member is reported as absent', async () => {
+test('if a member stays out of the Raft group because it has the log of an earlier group, a bootstrap request is refused for that reason, and no member is reported as absent', async () => {
   const s = listing('d')
   s.problems.report('raft_outsider', 'stays out')
   assert.match((await request(s)).text, /a member has the Raft log of an earlier group/)

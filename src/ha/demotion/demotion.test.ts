@@ -45,7 +45,7 @@ const CASES: readonly (readonly [DemotionPlan['mode'], calls: readonly string[]]
 ]
 
 for (const [mode, calls] of CASES) {
-  test(`a demotion in mode ${mode} makes that mode's calls in order, ends the lease, and is followed by a rewind if the server has diverged`, async () => {
+  test(`a demotion in mode ${mode} stops and restarts the server in the steps that the table CASES lists, ends the lease, and is followed by a rewind if the server has diverged`, async () => {
     const s = await demoted(mode)
     assert.deepEqual(
       s.calls.filter((call) => !/^(renew|names|legacy)/.test(call)),
@@ -188,7 +188,7 @@ test("a deposed primary that is not known to have diverged starts as a replica a
   }
 })
 
-test("a cycle that has lost the DCS cancels a switchover without a deadlock, although the switchover waits for the cycle's mutex to release the lock", async () => {
+test("if the DCS stops answering during a switchover, the cycle cancels the switchover and demotes the primary, and the two do not deadlock over the cycle's mutex", async () => {
   const s = new Scene()
     .primary()
     .config({ failsafe_mode: true })

@@ -13,7 +13,7 @@ const UNINVOLVED: FastFailoverHooks = {
   gateRenewal: (_, renew) => renew(true),
 }
 
-test('with fast failover installed, its gateRenewal hook decides the outcome of a lock renewal', async () => {
+test('a primary is demoted if fast failover reports that its peer lease has expired, even though the DCS has renewed its lock', async () => {
   const open = new Scene().primary()
   Object.assign(open.ha, { fastFailover: UNINVOLVED })
   assert.equal((await open.cycle()).rule, 'leader-with-lock')

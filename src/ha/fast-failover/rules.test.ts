@@ -30,7 +30,7 @@ const granted = (result: Vote | string): Vote => (typeof result === 'string' ? a
 const refusal = (result: object | string): string => (typeof result === 'string' ? result : 'granted')
 const ARMED = granted(judgeRequest(newVote(ticket, 'a', 1500, at(0)), beat(2), at(1000)))
 
-test("a voter consents to deleting the leader key only a full timeout after the last heartbeat, and then refuses the primary's heartbeats and its release", () => {
+test("a voter consents to deleting the leader key only a full timeout after the last heartbeat, and then refuses the primary's heartbeats and its request to end the peer lease", () => {
   assert.match(refusal(judgeRequest(ARMED, { kind: 'consent', ticket }, at(2499))), /still hears the primary/)
   assert.match(refusal(judgeRequest(ARMED, { kind: 'revoked', ticket }, at(2500))), /has not consented/)
   const consented = granted(judgeRequest(ARMED, { kind: 'consent', ticket }, at(2500)))
@@ -78,7 +78,7 @@ test('a voter refuses a repeated heartbeat, a heartbeat of an earlier epoch, and
   assert.match(refusal(judgeRequest(null, beat(3), at(1100))), /before this agent started/)
 })
 
-test('a revoked peer lease marks only its own leader as fenced, only for the versions of the leader key that the voter knew, and only for a short time', () => {
+test('a voter takes the revocation of a peer lease as proof that the old leader is fenced only for 3 s, and only if the last leader key names that leader in a version that the voter knew', () => {
   const key = (name: string, seen: string): LeaderKey => ({ name, version: version(seen), session: null })
   const revocation = revocationOf(ARMED, key('a', '6'), at(0))
   const fenced = [key('a', '6'), key('a', '7'), key('a', '9'), key('c', '7')].map((one) =>
@@ -174,7 +174,7 @@ test('a connected Raft voter that belongs to no member is enrolled as a witness,
   assert.deepEqual(urls({ raft_addr: 'b:1' }, null), ['http://b'])
 })
 
-test('a witness still accepts the heartbeats of the armed epoch after many further enrollments that were never armed', () => {
+test('a witness still accepts the heartbeats of the current peer lease after the primary has enrolled it for many further epochs that never came into force', () => {
   let tickets = 0
   const witness = new WitnessVoter({ now: () => at(0) }, () => (tickets++ === 0 ? ticket : `other ${tickets}`))
   const enroll = { kind: 'enroll', leader: 'a', timeout_ms: 1500 } as const
@@ -185,7 +185,7 @@ test('a witness still accepts the heartbeats of the armed epoch after many furth
   assert.equal(witness.receive({ kind: 'release', ticket: 'other 2' }).kind, 'refused')
 })
 
-test('a slow enrollment of a voter is repeated once, but not if the voter is already known to be slow, and a voter that stays slow is left out', async () => {
+test("if a replica answers the primary's request to enroll as a voter slowly, it is asked once more unless it is already known to be slow, and is left out if it stays slow", async () => {
   const evidence = new Evidence()
   let now = 0
   const enrolled = async (...roundTripsMs: number[]) => {

@@ -110,7 +110,7 @@ test('a server whose data directory has become inaccessible is reported as stopp
   assert.equal(s.server.state, 'stopped')
 })
 
-test('a newly started agent asks the other members at their new addresses if the primary was shut down cleanly, and otherwise at those in the failsafe record', async () => {
+test('before it takes the lock, a newly started agent asks for the status of the others at the addresses in their member keys if the primary was shut down cleanly, and otherwise at those in the failsafe record', async () => {
   const coldStart = async (status: JsonObject): Promise<string> => {
     const s = scene(['a', 'b', 'c'])
     s.remembers('failsafe', { agentStartedAt: s.nowMs as Instant })

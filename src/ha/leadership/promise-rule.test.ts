@@ -5,7 +5,7 @@ import { viewFromKeys } from '../../cluster/keys/view.ts'
 import { type Json, printJson } from '../../cluster/text/json.ts'
 import { hasOldPrimaryEnded } from './promise-rule.ts'
 
-test('a stop of the leader in the sync key proves that the old primary has stopped, unless a reserved timeline has not begun and so that leader may never have been promoted', () => {
+test('if the leader in the sync key says that it has stopped, the old primary counts as stopped, unless the timeline reserved for the last promotion never began, so that another member may be the old primary', () => {
   const hasEnded = (keys: Readonly<Record<string, Json>>): boolean => {
     const all = Object.entries({ sync: { leader: 'a', sync_standby: 'b,c,d,e', quorum: 2 }, ...keys })
     const stored = all.map(

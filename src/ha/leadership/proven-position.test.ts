@@ -345,7 +345,7 @@ test('a newly copied member that the sync key names stays out of elections until
   assert.equal(s.server.doubt, null)
 })
 
-test('a new leader keeps the peer_lease flag of its predecessor in the status key until it is a primary itself, even if fast failover is off', async () => {
+test("until it is a primary itself, a new leader keeps the status key's peer_lease flag, which says that fast failover may have suspended the old primary, even if fast failover is off", async () => {
   const s = new Scene().leader(null)
   s.keys.set('status', printJson({ optime: 1000, last_leader: { ...LAST_LEADER, name: 'a', peer_lease: true } }))
   const written: (boolean | undefined)[] = []

@@ -326,7 +326,7 @@ test('each election rule has a test with its name, and says what it prevents', (
   for (const { name, prevents } of rules) assert.match(prevents, /^[A-Z].*\.$/, name)
 })
 
-test('in a switchover to another member, the answer of that candidate is enough, unless it has no member key or has the tag nofailover', () => {
+test("in a switchover, a member that is not the candidate waits for no other member's status once the candidate has answered, unless the candidate has no member key or has the tag nofailover", () => {
   const isEnough = (keys: JsonObject): boolean =>
     areAnswersEnough(
       situation({

@@ -267,7 +267,7 @@ for (const [title, each, seconds] of [
     assert.deepEqual(p.causes, ['unreachable'])
   })
 
-test('a candidate with a hung disk blocks the failover, also for a while after its disk is back', async () => {
+test('a stalled primary does not fail over to a candidate whose disk hangs too, nor for a while after that disk works again', async () => {
   const p = new Primary().hangDisk()
   p.peers.candidate = 'failed'
   assert.deepEqual([await p.run(40), p.blockedBy], [null, 'candidate_stalled'])

@@ -47,7 +47,7 @@ test('sessions that block replay are also terminated on a standby whose WAL rece
   assert.equal(await terminates(s), true)
 })
 
-test('a standby with WAL left to replay is checked again soon, and a replay without a wait event counts as blocked only on PostgreSQL 12', async () => {
+test('on a standby with WAL left to replay, a startup process without a wait event counts as blocked by sessions only on PostgreSQL 12, and an early next cycle is scheduled on any version', async () => {
   for (const version of [120000, 130000]) {
     const s = blocked(null, { replayedLsn: 900 as Observation['replayedLsn'] })
     s.server.version = version

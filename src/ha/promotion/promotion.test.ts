@@ -124,7 +124,7 @@ for (const [order, request] of Object.entries({
   failover: { member: 'a' },
   switchover: { leader: 'b', member: 'a' },
 })) {
-  test(`a ${order} in a pause whose promotion was postponed by a pending reload of synchronous_standby_names promotes in the next cycle`, async () => {
+  test(`if a ${order} in a pause is postponed because the candidate's server has not yet applied its new synchronous_standby_names, the candidate is promoted in the next cycle`, async () => {
     const s = new Scene().config({ pause: true, synchronous_mode: true, synchronous_mode_strict: true })
     s.leader(null).request(request).keys.set('sync', '{"leader":"b","sync_standby":"a"}')
     const observe = s.ha.sql.observe.bind(s.ha.sql)

@@ -22,7 +22,7 @@ const primary = (on: number, switchpoint: number): RewindSource => ({
     on > 1 ? [{ timeline: timeline(1), switchpoint: lsn(switchpoint), reason: 'no recovery target specified' }] : [],
 })
 
-test('a standby leader that gets no WAL compares histories once the remote primary is on a newer timeline', async () => {
+test('a standby leader that gets no WAL checks for divergence once the remote primary is on a newer timeline, and is rewound if its WAL goes past the fork', async () => {
   const s = standbyLeader(false, primary(2, 900))
   assert.equal((await s.cycle()).text, 'running pg_rewind from remote_member')
   const again = standbyLeader(false, primary(2, 1000))

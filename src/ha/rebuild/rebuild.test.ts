@@ -186,7 +186,7 @@ test('if the new copy cannot become consistent either, no further copy is made u
   assert.deepEqual(changes(s), [...keptOnce, ...keptOnce], 'after it has streamed')
 })
 
-test('old data that were to be deleted are kept if the checks before the copy no longer prove that the leader has their commits', async () => {
+test("a rebuild keeps the replica's old data, which it had planned to delete, if the last checks before the copy no longer prove that the leader has their commits", async () => {
   const s = inconsistent(leader(5000))
   const fateOfOldData = s.ha.copies.fateOfOldData.bind(s.ha.copies)
   s.ha.copies.fateOfOldData = (...asked) => {
@@ -197,7 +197,7 @@ test('old data that were to be deleted are kept if the checks before the copy no
   assert.deepEqual(changes(s), ['stop immediate', 'set data aside as kept', 'clone'])
 })
 
-test('a replica that did not receive the WAL while its source still had it is not rebuilt once that WAL is gone', async () => {
+test('a replica that failed to stream even while the leader still had the WAL that it needs is not rebuilt once that WAL is gone, because it may hold the real data', async () => {
   const s = stuck()
   s.server.walSearch = { kind: 'offered', by: 'b' }
   await run(s, 6)
