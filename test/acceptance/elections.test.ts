@@ -94,7 +94,7 @@ told(
 )
 
 told(
-  'in quorum mode, when a frozen host thaws during an election, a paused primary that resumes acknowledges no commit that its successor lacks',
+  'in quorum mode, a paused primary that resumes acknowledges no commit that its successor lacks: its server is frozen with SIGSTOP, and gets SIGCONT during an election in which one voter cannot reach the DCS',
   async () => {
     const [a, b, c] = await create(['a', 'b', 'c'], { synchronous_mode: 'quorum' })
     assert.ok(a && b && c)

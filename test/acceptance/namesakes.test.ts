@@ -46,7 +46,7 @@ async function cloneOfOriginal(): Promise<Member> {
 }
 
 told(
-  "a cloned member with the leader's name starts no PostgreSQL while the leader's agent does not answer, and exits with an error once it does",
+  "a cloned member with the leader's name starts no PostgreSQL while the leader's agent does not answer, and exits with an error once that agent answers",
   async () => {
     const clone = await cloneOfOriginal()
     original.signalAgent('SIGSTOP')

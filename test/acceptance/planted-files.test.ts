@@ -80,7 +80,7 @@ test('files that another user planted before the first start do not keep a membe
   assert.match(log, /Another user of this machine may be trying to disarm the lease guard/)
 })
 
-test('a planted file that requests the removal of the data directory is ignored at the next start of PostgreSQL', {
+test('a marker that another user has planted, which says that the data directory is an unfinished copy, does not get that directory replaced when PostgreSQL restarts', {
   skip: needsRoot,
 }, async () => {
   const leader = await cluster.healthy(LIMIT_MS)

@@ -26,7 +26,7 @@ before(async () => {
 after(() => cluster?.destroy())
 
 story(
-  'when the primary has damaged pages, reinit of a replica keeps the intact data until a new copy streams',
+  'when damaged pages on the primary make the base backup fail, reinit of a replica keeps the intact data until a new copy streams, in a renamed data directory',
   () => cluster,
   async () => {
     const leader = await cluster.healthy(LIMIT_MS)

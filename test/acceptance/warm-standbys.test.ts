@@ -25,7 +25,7 @@ before(async () => {
 after(() => cluster?.destroy())
 
 story(
-  'a standby loads the blocks that the primary has cached, in every database, and is warmed once more before a switchover',
+  'a standby loads the blocks that the primary has cached, in every database, and a switchover first gives the candidate up to 5 s to load them again',
   () => cluster,
   async () => {
     const primary = await cluster.healthy(LIMIT_MS)

@@ -108,7 +108,7 @@ told(
   },
 )
 
-told('why still shows the switchover and the failover after the agents were restarted', async () => {
+told('after all agents were restarted, matriarchctl why still shows the earlier switchover and failover', async () => {
   for (const member of cluster.members) {
     if (member.isRunning) await member.stop(30_000)
     await member.start()
@@ -120,26 +120,29 @@ told('why still shows the switchover and the failover after the agents were rest
   assert.ok(stories.some(({ kind }) => kind === 'failover'))
 })
 
-told('the next agent reports where and when the lease guard stopped PostgreSQL', async () => {
-  const leader = await cluster.healthy(HEAL_MS)
-  leader.signalAgent('SIGKILL')
-  await cluster.writable(HEAL_MS, { otherThan: leader })
-  await leader.start()
-  await cluster.healthy(HEAL_MS)
-  const { stdout } = await ctl(cluster, ['why'])
-  const journal = await leader.rest('GET', '/journal')
-  assert.match(
-    stdout,
-    new RegExp(`^ {2}Why: The agent of ${leader.name} no longer renewed the lease: .*lease guard`, 'm'),
-    `${stdout}\nIn the journal of ${leader.name}: ${JSON.stringify(journal)}`,
-  )
-  assert.ok(
-    stdout.indexOf('the lease guard killed PostgreSQL,') <
-      stdout.indexOf(`saw that the leader key of ${leader.name} is gone`),
-    stdout,
-  )
-  assert.match(leader.logSince(), /The lease guard has killed PostgreSQL \(pid \d+\) at /)
-})
+told(
+  "after the leader's agent was killed and restarted, matriarchctl why says that this agent no longer renewed the lease, and that the lease guard killed PostgreSQL",
+  async () => {
+    const leader = await cluster.healthy(HEAL_MS)
+    leader.signalAgent('SIGKILL')
+    await cluster.writable(HEAL_MS, { otherThan: leader })
+    await leader.start()
+    await cluster.healthy(HEAL_MS)
+    const { stdout } = await ctl(cluster, ['why'])
+    const journal = await leader.rest('GET', '/journal')
+    assert.match(
+      stdout,
+      new RegExp(`^ {2}Why: The agent of ${leader.name} no longer renewed the lease: .*lease guard`, 'm'),
+      `${stdout}\nIn the journal of ${leader.name}: ${JSON.stringify(journal)}`,
+    )
+    assert.ok(
+      stdout.indexOf('the lease guard killed PostgreSQL,') <
+        stdout.indexOf(`saw that the leader key of ${leader.name} is gone`),
+      stdout,
+    )
+    assert.match(leader.logSince(), /The lease guard has killed PostgreSQL \(pid \d+\) at /)
+  },
+)
 
 async function lastStories(): Promise<readonly StoryDocument[]> {
   const { stdout, stderr, code } = await ctl(cluster, ['why', '--json'])

@@ -18,7 +18,7 @@ function says(teller: string, at: number, member = 'n1', text = 'has not answere
   return { teller, askedAt: at, answeredAt: at, code: 'not-known', sentence: '', problems: [{ member, text }] }
 }
 
-test('a fault counts as diagnosed if all other members report the right problem of the right member within 5 s', () => {
+test("the report of a chaos run counts a killed host as diagnosed only if, within 5 s of the kill, the status of every other member says that this host's member has not answered", () => {
   const told = (claim: Claim) => namingReport(namings([FAULT], [says('n2', 11_000), claim])).split('kill-host: ')[1]
   assert.equal(told(says('n3', 12_000)), '1 of 1 (2.0)')
   assert.equal(told(says('n3', 15_100)), '0 of 1 (5.1)')

@@ -24,12 +24,12 @@ function wrong(rows: readonly Write[], code: string, atSeconds: readonly number[
   return found.map(({ text }) => /from .* s(?=:)/.exec(text)?.[0] ?? text)
 }
 
-test('the verdict "writable" is wrong when no write has succeeded for three seconds', () => {
+test('a status that says "writable" is judged wrong when no write has succeeded for three seconds', () => {
   const rows = [...written('n1', 0, 10), ...written('n3', 20, 30)]
   assert.deepEqual(wrong(rows, 'writable', [5, 12, 14, 14.5, 15, 21]), ['from 14.0 s to 15.1 s'])
 })
 
-test('the verdict "no primary" is wrong while one member takes writes all the time', () => {
+test('a status that says "no primary" is judged wrong while one member takes writes all the time', () => {
   const rows = [...written('n1', 0, 10), ...written('n3', 10, 20)]
   assert.deepEqual(wrong(rows, 'no-primary', [5, 10.5, 15]), ['from 5.0 s to 5.1 s', 'from 15.0 s to 15.1 s'])
   assert.deepEqual(wrong(written('n1', 0, 10), 'no-primary', [10, 10.7, 13]), [])

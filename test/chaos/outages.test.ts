@@ -51,12 +51,12 @@ test('the cluster is not blamed for the part of an outage during which only an a
   assert.equal(outages([1, 25], [away], ['n3'])[0]?.owed, 23)
 })
 
-test('a second fault during an outage starts a new period, and the cluster is blamed only for the longest period', () => {
+test('a second fault during an outage splits that outage in two, and the cluster is blamed only for the longer part', () => {
   const faults = [fault(2, 60, { members: ['n1'] }), fault(12, 13, { kind: 'switchover' })]
   assert.equal(outages([1, 20], faults)[0]?.owed, 10)
 })
 
-test('the cluster is not blamed for the part of an outage during a fault that is marked as unavoidable', () => {
+test('the cluster is not blamed for the part of an outage during a fault under which no agent could keep it writable', () => {
   assert.equal(outages([1, 22], [fault(2, 20, { members: ['n1'], isUnavoidable: true })])[0]?.owed, 2)
 })
 

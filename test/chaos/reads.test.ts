@@ -142,7 +142,7 @@ test('a disk that was reverted to a snapshot excuses only the loss of commits ma
   assert.equal(isExcused({ destructions: [destroyed('n1', 4, 2.5), destroyed('n2', 4)] }), false)
 })
 
-test('the loss of a commit is not excused if a read saw it on a disk that survived, or on a member that was copied anew', () => {
+test('destroyed disks do not excuse the loss of a commit if a read saw that commit on a member whose disk survived, or on a member after its destroyed disk was replaced', () => {
   const destructions = [destroyed('n1', 4), destroyed('n2', 4)]
   assert.equal(isExcused({ destructions, reads: [read('n2', 3.5, [3], false)] }), true)
   assert.equal(isExcused({ destructions, reads: [read('n3', 3.5, [1], false)] }), true)

@@ -21,7 +21,7 @@ const asked = (): number[] => {
   return stdout.split(' ').map(Number)
 }
 
-test('ports belong to a process as long as it lives, even if nothing listens on them', async (t) => {
+test('freePorts gives the ports that one process has reserved to no other until that process has ended, even if nothing listens on them', async (t) => {
   const holder = spawn(process.execPath, program('setInterval(() => {}, 1000)'), { env: environment })
   t.after(() => holder.kill('SIGKILL'))
   const [first] = (await once(holder.stdout, 'data')).map(String)

@@ -144,7 +144,7 @@ describe('backups --setup for a directory', { skip }, () => {
   after(() => cluster?.destroy())
 
   told(
-    'an unusable or foreign repository, an existing archiving setup and a declined restart each end the command with the reason, and nothing is changed',
+    "the command gives the reason and changes nothing if the repository is unusable or has another cluster's backups, if archiving is already set up, or if the user declines the restart of PostgreSQL",
     async () => {
       await assertRefused(
         join(cluster.folder, 'missing'),

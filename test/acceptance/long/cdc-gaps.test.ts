@@ -54,7 +54,7 @@ async function switchover(to: Member, ...flags: readonly string[]): Promise<stri
 }
 
 told(
-  'a configured logical slot whose database or plugin does not exist is reported, and if a slot of that name already exists it keeps its changes',
+  'status reports a configured logical slot whose database or plugin does not exist, and an existing slot keeps its unread changes while its configuration names a missing plugin',
   async () => {
     const n1 = await slotsReady(cluster, ['cdc'])
     await n1.sql('INSERT INTO t VALUES (1)')
@@ -73,7 +73,7 @@ told(
 )
 
 told(
-  'a new replica gets a copy of a logical slot, and the older WAL that the slot needs, with one restart',
+  'a new replica gets a copy of a logical slot and fetches the older WAL that the slot needs only once; after a switchover it delivers the changes from before it joined',
   async () => {
     const n1 = cluster.member('n1')
     await n1.sql('INSERT INTO t VALUES (7)')

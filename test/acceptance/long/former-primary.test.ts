@@ -27,7 +27,7 @@ before(async () => {
 after(() => cluster?.destroy())
 
 story(
-  'without use_pg_rewind, a crashed former primary with a stray file in its data directory is reinitialized automatically, and its old data directory is kept',
+  'without use_pg_rewind, a crashed former primary with a relation file that the new primary lacks is reinitialized automatically, and its old data directory is kept',
   () => cluster,
   async () => {
     const old = await cluster.healthy(LIMIT_MS)
@@ -46,7 +46,7 @@ story(
 )
 
 story(
-  'if the agent is killed while a crashed former primary replays its WAL, that server exits by itself, and the next agent starts it as a standby',
+  'if the agent is killed while PostgreSQL replays the WAL of a crashed former primary, PostgreSQL exits by itself, and the restarted agent starts it as a standby',
   () => cluster,
   async () => {
     const old = await cluster.healthy(LIMIT_MS)

@@ -303,7 +303,7 @@ told(
 )
 
 told(
-  'demote-cluster --rejoin makes the closed site a standby cluster and keeps its old data, even if it has to be repeated after it and the agents were killed',
+  'demote-cluster --rejoin makes the closed site a standby cluster and keeps its old data, even if the command and the hosts of that site are killed midway and the command is run again',
   async (sites) => {
     const { east } = sites
     await ctl(east, REJOIN, { killAt: /old data aside|stream yet/ })

@@ -121,7 +121,7 @@ describe('PostgreSQL 19', { skip }, () => {
   )
 
   told(
-    'the agent of a former primary does not drop the slot pg_conflict_detection, and that member does not hold back VACUUM on the new primary',
+    'after a switchover, the agent of the former primary does not drop the slot pg_conflict_detection that PostgreSQL created for a subscription, and that member does not hold back VACUUM on the new primary',
     async () => {
       const old = await cluster.healthy(LIMIT_MS)
       const conflictSlot = "SELECT FROM pg_replication_slots WHERE slot_name = 'pg_conflict_detection'"

@@ -186,7 +186,7 @@ describe('two of three hosts are lost', () => {
   )
 
   told(
-    'if one replica is recovered after a power cut and the other two hosts then elect a primary of their own, they stop PostgreSQL once they reach the recovered member',
+    'if matriarchctl recover has made one replica the primary after a power cut, and the other two hosts elect their own primary while its agent is frozen, those two stop PostgreSQL once that agent answers',
     async () => {
       const primary = await whole()
       const survivor = othersThan(primary).at(-1) as Member
