@@ -166,7 +166,7 @@ test('a server that does not speak HTTP and an invalid URL give a failure, not a
   }
 })
 
-test('a keep-alive connection that the server has closed is marked as stale, but a failing new connection is not', async () => {
+test('a request that fails because the server closes a reused keep-alive connection returns the flag `stale`, but one that fails on a new connection does not', async () => {
   let requests = 0
   const url = await tcp((socket) => {
     socket.on('data', () => {

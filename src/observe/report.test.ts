@@ -134,7 +134,7 @@ test('a host is not reported as lost if one observer lost its heartbeats but ano
   assert.deepEqual(both.leader_changes[0]?.seen_by, ['n2', 'n3'])
 })
 
-test('a silence between heartbeats raises the assumed fast_failover_timeout, and so lowers the claimed gain', () => {
+test("a gap in the leader's heartbeats raises the smallest safe fast_failover_timeout, and so lowers the failover time that the report says Matriarch would save", () => {
   const found = report(testimony([CALM, { seconds: 2, lock: 'n1' }, ...LOST]))
   assert.equal(found.heartbeat_silences.smallest_safe_timeout, 4.4)
   assert.deepEqual(gains(found), [['silent', 19.8]])

@@ -75,7 +75,7 @@ test('a member is recognized as a primary by the field xlog.location or by its r
   assert.ok(promoted.kind === 'reachable' && promoted.inRecovery)
 })
 
-test('a status without a WAL position is marked as stopped only in states such as stopped or crashed, and a status with a position reports active failsafe mode', () => {
+test('a member whose status has no WAL position counts as stopped only in states such as stopped or crashed, and failsafe_mode_is_active is read from a status that has a position', () => {
   for (const state of ['stopped', 'crashed', 'creating replica'])
     assert.deepEqual(readPeerStatus('b', `{"state":"${state}"}`), { kind: 'unreachable', name: 'b', stopped: true })
   const demoted = readPeerStatus('b', '{"state":"stopping","role":"demoted"}')

@@ -72,7 +72,7 @@ test('in a standby cluster, a running replica that holds the lock gets the role 
   assert.ok(s.did('on_role_change standby_leader'))
 })
 
-test("in a standby cluster, a history file for the timeline after the leader's, as a promotion by hand leaves it, makes a check for divergence due", async () => {
+test("in a standby cluster, a replica notes that it must check for divergence if it has a history file for the timeline after its leader's, as after a promotion by hand", async () => {
   const s = new Scene()
     .config({ standby_cluster: { host: 'far' } })
     .leader('b')
@@ -166,7 +166,7 @@ async function restartsAtFork({
   return s.calls.filter((call) => call === 'start following b as replica').length
 }
 
-test("a standby that has replayed up to its leader's fork, and cannot switch timelines because of an abandoned timeline, is restarted exactly once", async () => {
+test("a standby that has replayed up to its leader's timeline fork but does not stream is restarted once, if it has received WAL past that fork or has fetched the history file of an abandoned timeline", async () => {
   assert.equal(await restartsAtFork({ received: 8192 }), 1)
   assert.equal(await restartsAtFork({ target: 9000 }), 1)
   assert.equal(await restartsAtFork({}), 0, 'nothing shows that a restart would help')

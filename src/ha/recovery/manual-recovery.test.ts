@@ -44,7 +44,7 @@ test('a diverged standby is only reported in a pause, and rewound afterwards', a
   assert.ok(s.did('rewind'))
 })
 
-test('a standby that the DBA stops in a pause stays stopped, although its history was to be compared', async () => {
+test('a standby that the DBA stops in a pause stays stopped, even if the agent has yet to check whether it has diverged from the leader', async () => {
   const s = new Scene().leader(null).config({ pause: true })
   s.ha.memory.divergence = { ...s.ha.memory.divergence, isUnanswered: true }
   s.stopped('shut down in recovery').ha.postgres.becomes('replica')

@@ -43,7 +43,7 @@ test('the WAL that a rewind will discard is described in the journal before the 
 })
 
 for (const state of ['in production', 'in archive recovery'])
-  test(`a crashed primary whose start as a standby fails in the state "${state}" gets the single-user crash recovery that was skipped before`, async () => {
+  test(`a crashed primary is first started as a standby without crash recovery; if that start fails and leaves pg_control in the state "${state}", crash recovery runs in single-user mode`, async () => {
     const s = diverged()
       .stopped('in production')
       .peer('b', { lsn: lsn(1001) })
@@ -256,13 +256,13 @@ function withSuspectFile(canRewind: boolean): Scene {
 }
 
 for (const canRewind of [true, false])
-  test(`a relation file that may be left over from a crash leads to a new copy that keeps the old data, ${canRewind ? 'with' : 'without'} use_pg_rewind`, async () => {
+  test(`a diverged member with a relation file that a crash may have orphaned, whose stale pages WAL replay could reuse, is not rewound but keeps its data aside for a new copy, ${canRewind ? 'with' : 'without'} use_pg_rewind`, async () => {
     const s = withSuspectFile(canRewind)
     for (let i = 0; i < 4 && !s.did('set data aside'); i++) await s.cycle()
     assert.deepEqual([s.did('set data aside as kept'), s.did('rewind')], [true, false])
   })
 
-test('a member with a relation file that may be left over from a crash asks for a new copy only once the leader is promoted, and does not repeat a refused request in each cycle', async () => {
+test('a member that needs a new copy because a crash may have orphaned a relation file waits until the leader is promoted, and does not retry in each cycle if there is no room for the copy', async () => {
   const s = withSuspectFile(false)
   const primary = s.server.rewindSource
   let asked = 0

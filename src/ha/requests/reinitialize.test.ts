@@ -138,7 +138,7 @@ test('a member with a logical slot that the primary lacks is reinitialized only 
   }
 })
 
-test('allowSlotLoss cancels no long action, and force does not permit the loss of a slot if allowSlotLoss is false', async () => {
+test('the reinit option allowSlotLoss does not cancel a running restart, and the option force does not permit the loss of a logical slot if allowSlotLoss is false', async () => {
   const s = withSlot({ gap: 'missing' })
   s.ha.actions.begin(longAction('restart'), () => new Promise(() => {}))
   assert.equal((await reinitialize(s.ha, { ...PLAIN, allowSlotLoss: true }, never)).text, 'restart already in progress')

@@ -25,7 +25,7 @@ test('a promotion needs the WAL archive only if the winner may lack WAL that the
   assert.deepEqual(await needOf(null, 5000, { synchronous_mode: true }, ordered), ['missing WAL', true])
 })
 
-test('the timelines expected in the archive follow from the history key, the status key and the primary, and a standby cluster accepts any timeline', async () => {
+test("the current timeline and its parent, which a member expects in the WAL archive, come from the history key, the status key and the primary's member key; a standby cluster accepts any timeline", async () => {
   const timelinesOf = async (s: Scene, keys: JsonObject = {}) => {
     for (const [key, value] of Object.entries(keys)) s.keys.set(key, JSON.stringify(value))
     await s.cycle()
@@ -44,7 +44,7 @@ test('the timelines expected in the archive follow from the history key, the sta
   assert.deepEqual(await timelinesOf(ledBy('primary'), { history }), { current: 4, parent: 2, hasPrimary: true })
 })
 
-test('if the status key had no record of the last primary, the winner still needs the archive after it has written its own record there', async () => {
+test('an election winner that found no `last_leader` in the status key may lack WAL, and so needs the WAL archive, even after it has written itself there as `last_leader`', async () => {
   const nothingKnown = new Scene().config({ synchronous_mode: true }).leader(null)
   const formerStandbyLeader = new Scene().config({ synchronous_mode: true }).leader('a')
   formerStandbyLeader.keys.set('status', JSON.stringify({ optime: 1000 }))
@@ -57,7 +57,7 @@ test('if the status key had no record of the last primary, the winner still need
   }
 })
 
-test('a winner still needs no archive after it has replaced `last_leader` in the status key with its own record', async () => {
+test('an election winner that has all WAL of the last primary does not need the WAL archive, before or after it writes itself into the status key as `last_leader`', async () => {
   const s = new Scene().leader(null)
   s.server.lsn = 1000
   for (const name of ['b', 'a']) {

@@ -53,7 +53,7 @@ test("the first member to rejoin an upgraded partner writes the partner's system
   assert.equal(s.keys.get('initialize'), '99')
 })
 
-test('a member that rejoins later does not exit over its old system identifier, and keeps data that demote-cluster has not marked as replaceable', async () => {
+test('a member that rejoins an upgraded partner after the DCS has got the new system identifier does not exit over the mismatch, and keeps its old data aside if demote-cluster has not marked them as replaceable', async () => {
   const s = behindUpgraded(['b'], ['b'])
   s.keys.set('initialize', '9999999999')
   assert.equal((await s.cycle()).rule, 'site-closed')

@@ -58,7 +58,7 @@ async function problemsAfterCycle(s: Scene): Promise<readonly unknown[]> {
   return [await isClosed(s), ...s.problems.list.map(({ code }) => code)]
 }
 
-test("a partner that was restored to before this site's last failover keeps this site down, but counts as proof of a takeover only if it was restored while this site was down", async () => {
+test("a partner that was restored to before this site's last failover keeps this site down: with site_replaced if the restore happened while this site was down, and otherwise with site_held", async () => {
   const after = (checkpointDay: string, day: string) =>
     problemsAfterCycle(
       lostAfterFailover(checkpointDay, {

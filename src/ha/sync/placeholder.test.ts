@@ -105,7 +105,7 @@ for (const [title, scene, names, text] of [
     assert.equal(await reported(1000), '')
   })
 
-test('a new primary whose placeholder outlasts a reload clears synchronous_standby_names after retry_timeout, unless the mode is strict', async () => {
+test("if PostgreSQL ignores the reload that should replace the placeholder with a standby's name, a new primary empties the sync key's standbys and synchronous_standby_names after retry_timeout, except in strict mode", async () => {
   for (const isStrict of [false, true]) {
     const s = standby({ ...ON, synchronous_mode_strict: isStrict }).primary()
     s.keys.set('sync', printJson({ leader: 'a', sync_standby: 'b' }))

@@ -303,7 +303,7 @@ for (const mode of [true, 'quorum']) {
     assert.deepEqual(await s.step(), ['sync a:b:0', 'sync a::0', 'names none'])
   })
 
-  test(`a standby that returns while the reload that drops it is outstanding is written to synchronous_standby_names again before it re-enters the sync key (synchronous_mode: ${mode})`, async () => {
+  test(`a standby that reconnects after the agent has removed it from synchronous_standby_names, but before PostgreSQL has reloaded, is written to that setting again before it re-enters the sync key (synchronous_mode: ${mode})`, async () => {
     const s = new Synchronous({ synchronous_mode: mode })
     s.streaming = { b: 1000 }
     await s.step()
@@ -543,14 +543,14 @@ test('the standby that has copies of the logical slots becomes synchronous and s
   assert.equal(await after({}, ready, { sync_priority: 2 }), 'b')
 })
 
-test('without strict mode a leader that has waited in vain for its standbys is promoted with an empty synchronous_standby_names', async () => {
+test('without strict mode a lock holder that has given up waiting for standbys before its promotion removes them from the sync key, and lists none in synchronous_standby_names', async () => {
   for (const mode of [true, 'quorum']) {
     const s = new Synchronous({ synchronous_mode: mode }).key('b', 'a,c')
     assert.deepEqual(await callsBeforePromotion(s, true), ['sync a::0'])
   }
 })
 
-test('without strict mode a promotion during a restartpoint goes ahead, and the sync key names no standby', async () => {
+test('without strict mode a promotion goes ahead although a busy checkpointer has not yet read synchronous_standby_names, and the sync key then names no standby', async () => {
   for (const mode of [true, 'quorum']) {
     const s = new Synchronous({ synchronous_mode: mode }).key('b', 'a,c')
     const observe = s.ha.sql.observe.bind(s.ha.sql)

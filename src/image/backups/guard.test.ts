@@ -56,7 +56,7 @@ test('the archive guard lets a copied database use the archive only if the repos
   assert.ok((await readCopyMark(run))?.upgradedRefusedMs)
 })
 
-test('with the archive guard, a new standby cluster is marked as a copy, and so is a new database that archives with WAL-G', async (t) => {
+test('if archive_command has the guard script, a new standby cluster and a new database that uses WAL-G get the file matriarch.copy, which blocks archiving until the repository lists them as writers', async (t) => {
   const data = mkdtempSync(join(tmpdir(), 'guard-'))
   t.after(() => rmSync(data, { recursive: true }))
   const marked = async (

@@ -204,7 +204,7 @@ exec ${await postgresBinDir()}/pg_basebackup "$@"`.replace('$DATA', '${1#--pgdat
   await source.ask('DROP TABLESPACE elsewhere')
 })
 
-test("5.4 after an agent was killed during a copy, the next agent removes PostgreSQL's files only from the outside directories that the marker lists", async () => {
+test("5.4 after an agent was killed during a copy, the next agent cleans only the tablespace directories that the copy's marker lists, and removes only PostgreSQL's files from them", async () => {
   const member = await herd.member('node-11')
   const [ours, others] = [join(scripts, 'ours'), join(scripts, 'others')]
   for (const place of [ours, others]) await mkdir(join(place, 'PG_15_202209061', '5'), { recursive: true })
@@ -257,7 +257,7 @@ test('5.6 a data directory that is renamed to .failed keeps its WAL and tablespa
   await rename(`${dataDir}.failed`, dataDir)
 })
 
-test('the check before a new copy reports a source that is unreachable, has no address or refuses the login, unless the replica method does not need that', async () => {
+test('the check before a new copy reports a source that is unreachable, has no address or refuses the replication login; a custom replica method needs no such login, and one with no_leader needs no source', async () => {
   const member = await herd.member('node-8', {})
   const elsewhere = await herd.member('node-9', { postgresql: { createReplicaMethods: ['own'] } })
   const obstacle = (of: TestMember, upstream: Upstream, basebackupOnly = false): Promise<string | null> =>

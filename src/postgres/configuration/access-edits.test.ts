@@ -7,7 +7,7 @@ import { AccessEdits } from './access-edits.ts'
 import { printAccessFile } from './layout.ts'
 import { ManagedFiles } from './managed-files.ts'
 
-test('default rules, the rules of an adopted server and added comments are no edit of pg_hba.conf; reordered rules are, even after a rewind has replaced the file', async (t) => {
+test("default rules, an adopted server's rules and added comments in pg_hba.conf are not reported as edits by hand; reordered rules are, even after a rewind has replaced the file", async (t) => {
   const directory = await mkdtemp(join(tmpdir(), 'access-'))
   t.after(() => rm(directory, { recursive: true }))
   const path = join(directory, 'pg_hba.conf')

@@ -31,14 +31,14 @@ test('4.3 while the passwords of a restored cluster are unknown, only the exact 
   ])
 })
 
-test('4.3 without a configured superuser, the temporary rules trust every user on this host', async () => {
+test('4.3 without a configured superuser, the temporary pg_hba rules of a restored cluster trust every user on this host', async () => {
   const address = { host: '/run', port: '5432' }
   const nobody = config({ superuser: { username: null } })
   const [, all] = await trustLines(nobody, { superuser: address, replication: address, tcp: address })
   assert.equal(all, 'local\tall\tall\t\ttrust')
 })
 
-test('2.6 the agent does not write a file that the configuration places elsewhere', () => {
+test('2.6 the agent does not manage pg_hba.conf or pg_ident.conf if hba_file or ident_file points outside the configuration directory', () => {
   const lines = ['local all all trust']
   const own = config({ pgHba: lines })
   assert.deepEqual(managedLines('pg_hba.conf', own, new Map()), lines)

@@ -100,7 +100,7 @@ test('in a pause a missing standby.signal causes no restart, even with a new ups
   assert.equal(await difference(NEW), 'restart')
 })
 
-test('the recovery settings are compared again at once if the wanted ones change, the postmaster changes, or an adopted postgresql.conf has yet to be rewritten', async (t) => {
+test("a standby's recovery settings are checked at once, not after a minute, if the wanted ones change, the postmaster changes, or postgresql.conf is still that of the previous agent", async (t) => {
   const { world, server, files, difference } = standby(t)
   assert.equal(await difference(), 'none')
   assert.notEqual(await difference(NEW), 'none')
@@ -142,7 +142,7 @@ for (const [version, forWrapper, forCommand] of [
   [130000, 'none', 'restart'],
   [140000, 'reload', 'reload'],
 ] as const)
-  test(`on version ${version}, adding the agent's wrapper to restore_command needs the action '${forWrapper}', and a new password needs only a reload`, async (t) => {
+  test(`on version ${version}, wrapping restore_command in the agent's shell code that retries it needs the action '${forWrapper}', and a new password needs only a reload`, async (t) => {
     const { world, files, difference } = standby(t)
     files.majorVersion = version
     world.live['restore_command'] = 'fetch'

@@ -195,7 +195,7 @@ test('a preload library is left out until it is installed, because PostgreSQL wo
   assert.equal(await member.ask('SHOW shared_preload_libraries'), `auto_explain, ${missing}`)
 })
 
-test('a setting that is gone from the files and needs a restart, as after a promotion, is not reported as an error', async () => {
+test('removing a parameter that needs a restart is not reported as a problem, although pg_file_settings shows an error for it after the reload', async () => {
   const member = await herd.primary('node-1', { parameters: { max_files_per_process: '900' } })
   await look(member)
   member.change({ parameters: {} })
@@ -213,7 +213,7 @@ test("a default_text_search_config that does not exist in the agent's database i
   assert.match(await readFile(join(member.dataDir, 'postgresql.conf'), 'utf8'), /of_the_shop/)
 })
 
-test('a parameter that is in neither the parameter table nor --describe-config is written if PostgreSQL knows it', async () => {
+test("a parameter that neither the agent's built-in list nor `postgres --describe-config` has is written to postgresql.conf if it is in pg_settings", async () => {
   const member = await herd.primary('node-1')
   await look(member)
   const isKnown =

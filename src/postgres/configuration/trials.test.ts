@@ -4,7 +4,7 @@ import { Trials } from './trials.ts'
 
 const never = new AbortController().signal
 
-test('if the program postgres fails for a reason other than a setting, no setting counts as refused, and it is run again only after a minute', async () => {
+test('if the program postgres, run to validate new settings, fails for an unrelated reason, no setting counts as refused, and the validation is repeated only after a minute', async () => {
   const world = { nowMs: 0, calls: 0 }
   const commands = { tool: async () => ((world.calls += 1), { code: 1, stderr: 'broken' }) }
   const clock = { now: () => world.nowMs, sleep: () => new Promise(() => {}) }

@@ -46,7 +46,7 @@ test('timeline queries in quick succession share one login, and each gets a fres
   assert.equal(server.open, 0)
 })
 
-test('two timeline queries at once share the kept connection, unless the first gets no answer', async () => {
+test('two concurrent timeline queries reuse the connection of an earlier query, but the second opens a new one if the first gets no answer', async () => {
   const { server, identify } = standby()
   await identify()
   assert.deepEqual(await Promise.all([identify(), identify()]), [3, 3])

@@ -40,7 +40,7 @@ test('a failed pg_rewind makes the agent abandon the data only if it had already
   for (const excuse of excuses) assert.equal(judgeFailure({ ...FAILED, ...excuse }, OFF).data, 'keep')
 })
 
-test('half-rewound data count as unfinished if the second pg_rewind writes no backup label', () => {
+test('half-rewound data are moved aside if a second pg_rewind succeeds without writing backup_label, which shows that it did nothing', () => {
   assert.equal(judgeCompletion({ wasHalfDone: true, hasBackupLabel: false }, OFF)?.data, 'move aside')
   assert.equal(judgeCompletion({ wasHalfDone: true, hasBackupLabel: true }, OFF), null)
   assert.equal(judgeCompletion({ wasHalfDone: false, hasBackupLabel: false }, OFF), null)

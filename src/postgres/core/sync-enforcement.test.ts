@@ -112,7 +112,7 @@ test('a new agent concludes from a waiting commit that the checkpointer has not 
   assert.equal(mark(2000, '', 'DataFileSync').mayWaitWithoutNames, true, 'the agent has released that commit')
 })
 
-test("the agent's own WAL receiver is hidden from the list of standbys, and standby names do not count as enforced while that receiver can confirm commits", () => {
+test('the replication connection that the agent opens to release waiting commits is not listed as a standby, and synchronous_standby_names does not count as enforced while that connection can confirm commits', () => {
   const { mark } = watched()
   const standby = { applicationName: 'b', syncPriority: 1 }
   const walSenders = [standby, { applicationName: STRICT_PLACEHOLDER, syncPriority: 1 }]
