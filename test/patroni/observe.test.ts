@@ -152,7 +152,7 @@ told(
 )
 
 told(
-  'the report, doctor and migrate name the pg_hba rule and the setting that the first start of a Matriarch agent would drop',
+  "after pg_hba.conf and postgresql.conf were edited by hand, the observer's report, doctor and migrate warn that the first start of a Matriarch agent would drop those edits",
   async () => {
     const { dataDir, configFile } = cluster.member('n2')
     const risksAre = (expected: RegExp): Promise<unknown> =>

@@ -164,7 +164,7 @@ test('a voter that was down while the upgrade gave its Raft group an ID joins th
   assert.equal(node.replica.group, id)
 })
 
-test('a voter whose Raft log has no group ID stays out of a group that the other voters founded after losing their disks, with the old release and with the current code', {
+test('if two voters lose their disks and found a new Raft group, the third voter, whose log has no group ID, does not join it, whether it runs the old release or the current code', {
   skip,
 }, async (t) => {
   const [first, second, survivor] = await releasedGroup(t)

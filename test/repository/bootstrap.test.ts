@@ -24,7 +24,7 @@ function machine(t: TestContext, aptGet: string) {
   } as const
 }
 
-test('while the script installs packages, no service can start and no PostgreSQL cluster is created, and both restrictions are lifted even if apt-get fails', (t) => {
+test('while scripts/bootstrap.sh installs packages, no service can start and no PostgreSQL cluster is created, and both restrictions are lifted even if apt-get fails', (t) => {
   const { args, options, policy, noCluster } = machine(t, 'cat "${0%/*}/policy-rc.d" "${0%/*}"/*/*.conf; exit 100')
   const { status, stderr } = spawnSync('bash', args, options)
   assert.equal(status, 1)
@@ -47,7 +47,7 @@ for (const signal of ['SIGINT', 'SIGHUP', 'SIGTERM'] as const) {
   })
 }
 
-test("the files that a killed installation left block no service and are removed by the next one; an administrator's own policy-rc.d stays", (t) => {
+test("the policy-rc.d and createcluster.d files that a killed run of the script left behind block no service, and the next run removes them, but keeps an administrator's own policy-rc.d", (t) => {
   const { args, options, policy, noCluster } = machine(t, 'exit 0')
   const ours = '# written by Matriarch for one installation\n'
   writeFileSync(policy, `#!/bin/sh\n${ours}[ ! -d /proc/0 ] || exit 101\n`)

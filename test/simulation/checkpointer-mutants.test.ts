@@ -21,7 +21,7 @@ const NO_RELEASE: Edit = [NAMES, 'return !seen.inRecovery &&', 'return false &&'
 const MUTANTS: readonly (readonly [name: string, firstSeed: number, isStrict: boolean, Invariant, readonly Edit[]])[] =
   [
     [
-      'the agent assumes that commits wait for synchronous_standby_names as soon as the server shows the setting',
+      'the agent assumes that commits wait for a standby as soon as the server shows synchronous_standby_names, although the checkpointer may not have applied it yet',
       63,
       false,
       'no acknowledged row lost',

@@ -34,7 +34,7 @@ const MUTANTS: readonly (readonly [name: string, firstSeed: number, invariant: R
     ['src/ha/upstream.js', 'withoutSlot: true', ''],
   ],
   [
-    "crash recovery writes WAL before the member's WAL is compared with the others'",
+    'a crashed member runs crash recovery, which writes WAL, before its WAL has been compared with that of the other members',
     5,
     /no acknowledged row lost|no mixed histories|fails over/,
     ['src/ha/recovery/wal-check.js', 'wal === null', 'true'],

@@ -21,7 +21,7 @@ test('the same seed gives the same history, down to the last line of the log', a
   assert.notDeepEqual(one.trace, other.trace)
 })
 
-test('when the first fault of a seed is left out, the run begins with the second fault, unchanged', async () => {
+test('when a seed is run again with its first random fault left out, the first fault of that run is identical to the second fault of the full run', async () => {
   const all = await runSeed({ ...REQUEST, seed: 'left out' })
   const [first, second] = all.faults
   assert.ok(first && second)

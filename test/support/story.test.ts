@@ -13,7 +13,7 @@ const FILE = `
   }, 50)
   story('next', cluster, async () => { hasNextBegun = true })`
 
-test('a case that is over its time limit stops before the next one begins, and says what it waited for', () => {
+test('a test that is declared with story() and exceeds its time limit is stopped before the next test begins, and its failure says what it was waiting for', () => {
   const { NODE_TEST_CONTEXT: _, ...env } = process.env
   const args = ['--test-reporter=tap', '--input-type=module', '-e', FILE]
   const { stdout, stderr } = spawnSync(process.execPath, args, { env, encoding: 'utf8' })

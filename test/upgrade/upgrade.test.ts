@@ -106,7 +106,7 @@ told(
 )
 
 told(
-  'CREATE TABLE is refused during an upgrade, and a table that is forced onto one cluster blocks the cutover',
+  'CREATE TABLE is refused during an upgrade, and a table that is created in only one cluster, by setting matriarch_upgrade.ddl, blocks the cutover',
   async () => {
     const [old, next] = [cluster.member('db1'), await newer.leader()]
     await assert.rejects(old.sql('CREATE TABLE late (id int PRIMARY KEY)'), /refused while the cluster moves/)

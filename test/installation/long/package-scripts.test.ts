@@ -71,7 +71,7 @@ test('the scripts of the packages, under dpkg and systemd', { skip }, async (t) 
   )
 
   await t.test(
-    "an upgrade validates the configuration with the unit's user and groups, and the agent's variables",
+    "a package upgrade validates the configuration file as the systemd unit's user, with the unit's groups and the agent's environment variables",
     async () => {
       assert.equal(await host.do('cat /tmp/validator'), 'postgres backup postgres ssl-cert: two words\n')
       const before = await agent()

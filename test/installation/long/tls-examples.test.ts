@@ -32,7 +32,7 @@ function example(title: string, act: (app: DebianHost) => Promise<void>): void {
   )
 }
 
-example('the router of the routing page leads clients to the primary', async (app) => {
+example('a router that is set up as in docs/routing.md sends clients to the primary', async (app) => {
   const [file = ''] = stepOf(ROUTING, '1. Write the file', 'yaml')
   assert.ok(readFileSync('examples/router.yml', 'utf8').endsWith(file), 'examples/router.yml is the same file')
   await host(leader).do('cd /; sudo -u postgres psql -X -v ON_ERROR_STOP=1', "CREATE ROLE shop LOGIN PASSWORD 'shop'")
@@ -41,16 +41,19 @@ example('the router of the routing page leads clients to the primary', async (ap
   assert.equal(await app.do(psql, 'SELECT inet_server_addr()'), `${SERVERS[leader]}\n`)
 })
 
-example('a router with http addresses says that the members may need https', async (app) => {
-  const hint = /(socket hang up|ECONNRESET) .*https:\/\/ in "members"/
-  await app.do("sed -i 's/https:/http:/g' /etc/matriarch/router.yml; systemctl restart matriarch-router")
-  const { status, output } = await app.tryTo(stepOf(ROUTING, '4. Check')[0] ?? '')
-  assert.equal(status, 1)
-  assert.match(output, hint)
-  await until('the log has the hint', HEAL_MS, async () => hint.test(await app.do('journalctl -u matriarch-router')))
-})
+example(
+  'a router that is configured with http:// addresses for members that use TLS suggests https://, in its check and in its log',
+  async (app) => {
+    const hint = /(socket hang up|ECONNRESET) .*https:\/\/ in "members"/
+    await app.do("sed -i 's/https:/http:/g' /etc/matriarch/router.yml; systemctl restart matriarch-router")
+    const { status, output } = await app.tryTo(stepOf(ROUTING, '4. Check')[0] ?? '')
+    assert.equal(status, 1)
+    assert.match(output, hint)
+    await until('the log has the hint', HEAL_MS, async () => hint.test(await app.do('journalctl -u matriarch-router')))
+  },
+)
 
-example("the status page's address of the dashboard answers", async (app) => {
+example('the dashboard is served at the URL that docs/status.md gives', async (app) => {
   const [, url] = /`(http\S+\/dashboard)`/.exec(readFileSync('docs/status.md', 'utf8')) ?? []
   const ca = app.pathFromOutside('/root/orders/ca.crt')
   const { status, output } = await app.tryInNetwork(`curl -fsS --compressed --cacert ${ca} ${url}`)
@@ -58,7 +61,7 @@ example("the status page's address of the dashboard answers", async (app) => {
   assert.match(output, /^<!doctype html>/i)
 })
 
-example('Prometheus scrapes all members with the job of the monitoring page', async (app) => {
+example('Prometheus scrapes all members with the scrape job that docs/monitoring.md gives', async (app) => {
   const home = app.pathFromOutside('/root')
   const [job = ''] = stepOf('docs/monitoring.md', '# Monitoring', 'yaml')
   const own = job.replace('/etc/prometheus/orders-ca.crt', `${home}/orders/ca.crt`)
@@ -75,18 +78,21 @@ example('Prometheus scrapes all members with the job of the monitoring page', as
   assert.deepEqual(output.match(/(?<="health":")\w+/g), ['up', 'up', 'up'], output)
 })
 
-example('a backup job goes on only on the primary, and fails where the agent does not answer', async () => {
-  const [guard = ''] = stepOf('docs/backups.md', '## With another backup tool')
-  const job = (name: string) => {
-    const own = guard.replace('192.0.2.11', SERVERS[name] ?? '').replace(CA, host(name).pathFromOutside(CA))
-    return host(name).tryInNetwork(`${own}echo backup`)
-  }
-  const primary = await settled(host('db1'), 3)
-  for (const name of Object.keys(SERVERS))
-    assert.deepEqual(await job(name), { status: 0, output: name === primary ? 'backup\n' : '' }, name)
-  const stopped = primary === 'db3' ? 'db2' : 'db3'
-  await host(stopped).do('systemctl stop matriarch')
-  const { status, output } = await job(stopped)
-  assert.equal(status, 1)
-  assert.match(output, /^curl: /)
-})
+example(
+  'a backup script that begins with the role check from docs/backups.md takes its backup only on the primary, and fails on a host whose agent is stopped',
+  async () => {
+    const [guard = ''] = stepOf('docs/backups.md', '## With another backup tool')
+    const job = (name: string) => {
+      const own = guard.replace('192.0.2.11', SERVERS[name] ?? '').replace(CA, host(name).pathFromOutside(CA))
+      return host(name).tryInNetwork(`${own}echo backup`)
+    }
+    const primary = await settled(host('db1'), 3)
+    for (const name of Object.keys(SERVERS))
+      assert.deepEqual(await job(name), { status: 0, output: name === primary ? 'backup\n' : '' }, name)
+    const stopped = primary === 'db3' ? 'db2' : 'db3'
+    await host(stopped).do('systemctl stop matriarch')
+    const { status, output } = await job(stopped)
+    assert.equal(status, 1)
+    assert.match(output, /^curl: /)
+  },
+)

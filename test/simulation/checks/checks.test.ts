@@ -19,7 +19,7 @@ const writer = (number: number): PgServer =>
     files: { position: { branch: branch(number) } },
   }) as PgServer
 
-test('the simulator excuses lost commits of a primary only if another primary runs on a newer timeline and the scenario allows two primaries (seed 35050979)', () => {
+test("the simulator tolerates the loss of a primary's commits only if another primary runs on a newer timeline and the scenario allows two primaries (seed 35050979)", () => {
   const scheduler = new Scheduler()
   const violations = new Violations(scheduler, new Set())
   const exemptions = new Exemptions(scheduler)
@@ -34,7 +34,7 @@ test('the simulator excuses lost commits of a primary only if another primary ru
   assert.equal(checks.isOutrun(branch(10)), false, 'two writers are a violation themselves')
 })
 
-test('the simulator counts changes of the leader, sync and config keys as events that wake every agent, but not changes of the status and member keys (seed 35054675)', () => {
+test("the simulator's check for too frequent retries knows that a change of the leader, sync or config key starts an extra cycle in every agent, and a change of the status key or a member key does not (seed 35054675)", () => {
   const scheduler = new Scheduler()
   const tree = new StoreTree(scheduler)
   const changes = new WakingChanges(tree, scheduler)

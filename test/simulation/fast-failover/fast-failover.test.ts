@@ -155,16 +155,17 @@ const HARMLESS: Readonly<Record<string, (stage: Stage) => Promise<unknown>>> = {
   'a restart of all voters': async (stage) => stage.standbys.forEach((host) => restartAgent(stage, host)),
   "a quick restart of the primary's agent": async (stage) => restartAgent(stage, stage.leader),
   'a deleted leader key': async ({ world }) => world.store.tree.delete(KEYS.leader, null),
-  'restoring a DCS snapshot from before a disarm that the voters never heard of': async (stage) => {
-    const { tree } = stage.world.store
-    const snapshot = new Map(tree.keys)
-    const heal = cutFrom(stage, stage.leader, replicaNames(stage))
-    const ends = stage.standbys.map((host) => cutFrom(stage, host, [STORE]))
-    await stage.run(7000)
-    tree.restore(snapshot)
-    for (const end of ends) end()
-    await during(stage, 15_000, heal)
-  },
+  'restoring a DCS snapshot that still shows fast failover as armed, after the primary has disarmed it while cut off from its voters,':
+    async (stage) => {
+      const { tree } = stage.world.store
+      const snapshot = new Map(tree.keys)
+      const heal = cutFrom(stage, stage.leader, replicaNames(stage))
+      const ends = stage.standbys.map((host) => cutFrom(stage, host, [STORE]))
+      await stage.run(7000)
+      tree.restore(snapshot)
+      for (const end of ends) end()
+      await during(stage, 15_000, heal)
+    },
 }
 
 for (const [name, happen] of Object.entries(HARMLESS)) {
@@ -221,7 +222,7 @@ for (const [name, leave] of Object.entries(LEAVINGS)) {
   })
 }
 
-test('a primary that rejects the message "leaving" and cannot reach the DCS is not suspended when the agents of its replicas stop', () =>
+test('a primary that cannot reach the DCS is not suspended when the agents of its replicas stop, even if it answers their notices that they are about to exit with HTTP 400', () =>
   assertClean({
     async play(stage) {
       const { leader, standbys } = stage
@@ -233,7 +234,7 @@ test('a primary that rejects the message "leaving" and cannot reach the DCS is n
     },
   }))
 
-test('a replica that withdrew as a voter for a package upgrade becomes a voter again if its agent is not replaced after all', () =>
+test('a replica that withdrew as a voter because a package upgrade was about to restart its agent becomes a voter again if that restart never comes', () =>
   assertClean({
     async play(stage) {
       stage.standbys[0]?.agent?.fastFailover.expectReplacement()

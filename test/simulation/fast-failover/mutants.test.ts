@@ -53,7 +53,7 @@ const MUTANTS: readonly (readonly [string, keyof typeof Incidents.INCIDENTS, Edi
     [`${HERE}/witness-voter.js`, 'set(vote.ticket, vote)', "set(vote.ticket, { ...vote, state: 'promised' })"],
   ],
   [
-    'the voters are enrolled with the configured timeout while the primary times its peer lease with the default timeout',
+    'the voters are told to use the configured short timeout while the primary times its peer lease with the longer default timeout',
     'isolatedInFallback',
     [`${HERE}/primary-side.js`, 'others), timeoutMs', 'others), c.memory.settings.peerLeaseMs'],
   ],
@@ -93,7 +93,7 @@ const MUTANTS: readonly (readonly [string, keyof typeof Incidents.INCIDENTS, Edi
     ['src/cluster/keys/peer-lease.js', 'acknowledgements + 1', 'acknowledgements'],
   ],
   [
-    'silent voters are dropped without disarming and arming again',
+    'the primary stops counting voters that do not answer, and so needs fewer acknowledgements, without starting a new epoch',
     'minority',
     [
       `${HERE}/epoch.js`,

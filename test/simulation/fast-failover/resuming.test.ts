@@ -109,7 +109,7 @@ test("after a failover, the old primary's restarted agent does not resume it eve
     play: async (stage) => returnToRestoredDcs(stage, await snapshotOfTwo(stage), 5000),
   }))
 
-test('a standby that saw the lock free long before a restore of the DCS waits for ttl again, and so does not become a second primary', () =>
+test('a standby that saw the lock free and was then cut off from the DCS for long, while another member took over and the DCS was restored, begins its wait of ttl anew, and so does not become a second primary', () =>
   assertClean({
     members: FIVE,
     config: { ttl: 60, retry_timeout: 25 },
@@ -188,7 +188,7 @@ test('a suspended primary does not resume without an answer from a member that i
     },
   }))
 
-test("a voter's late permission to disarm does not resume a suspended primary whose leader key was deleted while its restarted agent waited for that permission", () =>
+test("if the leader key is deleted while the restarted agent of a suspended primary waits for a voter's permission to disarm fast failover, that permission does not resume the primary when it arrives", () =>
   assertClean({
     config: { ttl: 60 },
     async play(stage) {
@@ -543,7 +543,7 @@ async function returnUnknown(stage: Stage, isSwitchoverAsked = false) {
 
 const WITH_UNKNOWN = { members: ['a', 'b', 'c', 'd'], config: { ttl: 60, maximum_lag_on_failover: 2 ** 40 } }
 
-// Each case names the request that is pending in the DCS; "it" is one of the unknown members. "no member key": the old primary's member key is
+// Each case names the request that is pending in the DCS; "it" is the member that has booted. "no member key": the old primary's member key is
 // deleted. "the setting off": `fast_failover` is turned off.
 for (const request of [
   'none',
@@ -554,7 +554,7 @@ for (const request of [
   'none, and no member key',
   'none, no member key, and the setting off',
 ])
-  test(`a returning member that the suspended primary does not know of is not promoted before that primary resumes on a restored DCS (pending request: ${request})`, () =>
+  test(`a member that boots after the primary was suspended, and so is unknown to it, waits before taking over, so that the old primary is the only one when a restore of the DCS lets it resume (pending request: ${request})`, () =>
     assertClean({
       ...WITH_UNKNOWN,
       async play(stage) {
@@ -626,7 +626,7 @@ test('on Kubernetes, errors of the DCS do not extend the time for which the repl
     },
   }))
 
-test('a member that last saw the lock free before the suspended primary was elected, and has not reached the DCS since, still waits and does not become a second primary', () =>
+test('a member that saw the lock free in an earlier election, was then cut off from the DCS, and finds the lock free again while the primary is suspended, begins its wait anew and does not become a second primary', () =>
   assertClean({
     ...WITH_UNKNOWN,
     async play(stage) {

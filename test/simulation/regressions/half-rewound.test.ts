@@ -34,7 +34,7 @@ async function play(stage: Stage): Promise<void> {
   )
 }
 
-test('a member whose pg_rewind was interrupted takes a new copy at once if the next leader has the WAL that was being rewound', async () => {
+test("a member whose pg_rewind was interrupted by the loss of the leader is reinitialized without delay if the next leader's history includes the WAL that the rewind was undoing", async () => {
   const scenario = { name: 'half rewound', guard: { name: 'none', out: {} }, play }
   const { violations, trace } = await perform(scenario, { guarded: true, traceLines: 80 })
   assert.deepEqual(violations, [], trace.join('\n'))

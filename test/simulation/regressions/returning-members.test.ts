@@ -4,7 +4,7 @@ import { bootHost, crashHost } from '../faults/processes.ts'
 import { perform, type Stage } from '../scenario.ts'
 import type { Host } from '../world/host.ts'
 
-/** Plays what follows when a standby is lost, then the other two hosts, and all keys have expired. */
+/** Declares a test that begins after a total outage: the standby `stale` was lost 30 s before the other two hosts, and all their keys have expired. */
 function story(name: string, play: (stage: Stage, stale: Host, fresh: Host) => Promise<void>): void {
   test(name, async () => {
     const outage = async (stage: Stage): Promise<void> => {

@@ -56,6 +56,7 @@ for (const mode of [false, 'quorum'])
     },
   )
 
+// The replica in the failed primary's site lags, so a replica in the other site must win.
 incident('a failover leaves the site for a replica with more WAL', {}, async (stage) => {
   const site = siteOf(stage.leader)
   cutReplication(stage.world, [neighbour(stage)])
@@ -96,6 +97,7 @@ incident(
   },
 )
 
+// A switchover to the other site must promote a member of that site, although a replica in the primary's site has a higher `failover_priority`.
 incident('a switchover to a site ends there, against a higher priority in the old site', {}, async (stage) => {
   const { leader } = stage
   neighbour(stage).tags = { failover_priority: 9 }

@@ -42,7 +42,7 @@ async function play(stage: Stage): Promise<void> {
   await stage.settled()
 }
 
-test('if the sync key names an election winner that was never promoted, the next winner does not mistake it for the stopped old primary, and is not promoted beside the real one', async () => {
+test('if the sync key names as leader an election winner that was never promoted, the next winner does not take that standby for the demoted old primary, and is not promoted while the real old primary can still commit', async () => {
   const scenario = {
     name: 'unpromoted',
     config: { synchronous_mode: 'quorum' },

@@ -7,7 +7,7 @@ import { statusIn } from './status.ts'
 const FIRST = Number(process.env['SITE_FIRST'] ?? 1)
 const SEEDS = Number(process.env['SITE_SEEDS'] ?? 6)
 
-test('when the primary site is lost, its partner is promoted, and the lost site returns and rejoins, the simulator finds no split-brain and no lost row that it does not excuse', async () => {
+test("when the primary site is lost, its partner is promoted, and the lost site returns and rejoins, the promoted site's commits survive, and both sites take writes only if the returning site could not learn of the promotion", async () => {
   const reached = new Set<string>()
   const watch = async ({ step, site }: Drill.Moment): Promise<void> => {
     if (step !== 'held') return

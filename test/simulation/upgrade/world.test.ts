@@ -15,9 +15,17 @@ test('in ten simulated hours of cutovers and faults, the old and the new cluster
   assert.ok(moves > 200, `${moves} moves`)
 })
 
+/**
+ * Each row removes one safeguard and names the violation that must follow. A "side" is the old or the new cluster, and is "open" while it accepts
+ * clients. "Rows come back" means that replication applies rows to a cluster that already has them.
+ */
 const PLANTS: readonly (readonly [without: string, violation: string, Plant])[] = [
   ['the compare-and-set on the upgrade record', 'both sides are open', { ignoresVersions: true }],
-  ['agents that check for an abandoned cutover by themselves', 'no side is open in time', { agentsOnlyAnswer: true }],
+  [
+    "the agents' own check for a cutover that matriarchctl has abandoned",
+    'no side is open in time',
+    { agentsOnlyAnswer: true },
+  ],
   ['the wait for the subscriber to catch up', 'rows are missing', { server: { laggards: async () => null } }],
   [
     'the check that neither cluster has had a failover',

@@ -109,7 +109,7 @@ function inPlace(): void {
   const told = stories({ members: ['db1', 'db2'], dcs: { synchronous_mode: true, synchronous_mode_strict: true } })
 
   told(
-    'backups from before the upgrade can be cloned after the upgrade and after its rollback, and strict mode is suspended only temporarily',
+    'matriarchctl clone can restore earlier backups after the upgrade and after its rollback; both steps suspend synchronous_mode_strict, which is in force again at the end',
     async (scene) => {
       const { cluster, newer, clients } = scene
       const [leader, kept] = [cluster.member('db1'), cluster.member('db2')]

@@ -101,7 +101,7 @@ told(
 )
 
 told(
-  "both clusters get the upgrade's logical slot in advance, because creating one waits for open transactions, and the agents keep it while they drop a slot made by hand",
+  "both clusters have the upgrade's logical slot before any cutover, because creating a slot waits for open transactions; the agents keep that slot, but drop a logical slot that was created by hand",
   async (scene) => {
     const create = "SELECT pg_create_logical_replication_slot('by_hand', 'pgoutput')"
     for (const leader of await leaders(scene)) {
@@ -120,7 +120,7 @@ told(
 )
 
 told(
-  'the cluster that does not serve the clients refuses their logins, because a client could turn a mere read-only default off',
+  'the cluster that does not serve the clients refuses their logins, because a client could override default_transaction_read_only and write there',
   async (scene) => {
     const [old, next] = await leaders(scene)
     await insist(next, 'DELETE FROM cache')
@@ -275,7 +275,7 @@ told('after the primaries of both clusters have crashed and restarted, a cutover
 
 for (const side of ['new', 'old'] as const)
   told(
-    `after a failover in the ${side} cluster has lost a row that the other cluster has, the cutover is refused, even after the upgrade record has advanced to a later step`,
+    `after a failover in the ${side} cluster has lost a row that the other cluster has, the cutover is refused, even if a cutover that was called off has changed the upgrade record since the failover`,
     async (scene) => {
       const { cluster, newer } = scene
       const [old, next] = await leaders(scene)

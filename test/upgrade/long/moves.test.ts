@@ -57,7 +57,7 @@ told(
 )
 
 told(
-  'a replica that has not replayed the WAL of one cutover, and has not received that of the next, is not promoted when its leader is lost',
+  'a replica of the new cluster that has not replayed the WAL of upgrade switch, and has not received the WAL of the following upgrade back, is not promoted when its leader is lost',
   async (scene) => {
     const { newer } = scene
     const leader = await newer.leader()
@@ -99,7 +99,7 @@ told(
 )
 
 told(
-  'a replica of the old cluster that was down during the cutover is not promoted when its leader is lost, and the new cluster reports the WAL that piles up meanwhile',
+  'a replica of the old cluster that was down during the cutover is not promoted when its leader is lost, and the new cluster reports that its WAL piles up while the old cluster has no primary',
   async (scene) => {
     const { cluster, newer } = scene
     const [leader, away] = [cluster.member('db1'), cluster.member('db2')]

@@ -61,7 +61,7 @@ told(
 )
 
 told(
-  'after an in-place upgrade, the interrupted rejoin of the standby cluster can be repeated, upgrade finish lets it delete its old data, and a later swap causes no client error',
+  "after an in-place upgrade, a rejoin of the standby cluster that a host's crash interrupts can be repeated, upgrade finish makes that cluster delete the data that the rejoin set aside, and a later swap causes no client error",
   async (sites) => {
     const { east, west } = sites
     const newer = new NewVersion(east, NEWER.binDir, NEWER.major)

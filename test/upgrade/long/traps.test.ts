@@ -143,7 +143,7 @@ test('an index that was built with another collation order misses rows after pg_
   assert.deepEqual(found, ['0', '1'])
 })
 
-test("a standby that is promoted by hand writes a foreign timeline into the archive, whereas the upgrade's copy does not, and is left without an override of archive_mode", async (t) => {
+test('a standby that is promoted by hand writes a foreign timeline into the archive; the copy that a logical upgrade promotes does not, and no archive_mode setting is left in its postgresql.auto.conf', async (t) => {
   const old = await server(t)
   const archive = join(old.root, 'archive')
   mkdirSync(archive)
