@@ -81,7 +81,7 @@ test('the data of an unfinished copy or rewind do not start, even after they wer
   assert.equal(await rowsAfter(ofRelease52(REWIND), halfRewound), null)
 })
 
-test('with a marker of release 5.2 and no leader, an unused result of initdb is cleared away, but a used database is not', async () => {
+test('if release 5.2 has left the marker of an unfinished copy and there is no leader, a data directory fresh from initdb is cleared away, but one that has been used is not', async () => {
   assert.equal(await rowsAfter(ofRelease52({ kind: 'copy' }), 'cp -a cold data'), null)
   assert.equal(await member.recovery.unfinished.settle('none'), 'copy')
   await rm(member.dataDir, { recursive: true })

@@ -155,7 +155,7 @@ test('an interrupted copy with pg_control is moved aside, because it may be comp
   assert.equal(await note().read(), null)
 })
 
-test('if a .kept directory exists already, the data of an interrupted bootstrap are moved aside only once there is a leader', async () => {
+test('if earlier data were already moved aside to a .kept directory, the data of an interrupted bootstrap are moved aside only once there is a leader', async () => {
   const earlier = `${dataDir}.kept-20260101T000000000Z`
   await mkdir(earlier)
   await guardAt({ value: 0 }).guard.bootstrap.beginSetup(false)

@@ -69,7 +69,7 @@ for (const [decided, expected] of [
   [null, '15'],
   ['18', '15'],
 ] as const)
-  test(`if the system identifier that the DCS has accepted for an upgrade is ${decided}, the data directory ends up with version ${expected}, despite a crash at any file operation`, async () => {
+  test(`after pg_upgrade has made a cluster with the system identifier 17 from one of version 15, and the DCS has accepted the identifier ${decided} (null: none), the data directory ends up with version ${expected}, despite a crash at any file operation`, async () => {
     let change = 0
     for (let hasDied = true; hasDied; change += 1) {
       const data = await converted()

@@ -141,7 +141,7 @@ test('if no WAL can be saved, the diverged commits are still reported, once', as
   assert.equal(await save(member), null)
 })
 
-test('without pg_waldump, or without an answer of the leader, the WAL is saved without a count of its commits', async () => {
+test('if pg_waldump is missing, or the fork point is unknown because the leader does not answer, the diverged WAL is still saved, and a read error is reported', async () => {
   const noTool = await saved(await agent({}, { postgresql: { binName: { pg_waldump: 'missing' } } }))
   assert.match(noTool.read_error ?? '', /missing ENOENT/)
   const noLeader = await saved(await agent(), old)

@@ -92,7 +92,7 @@ async function followsAsNewCopy(old: TestMember, current: TestMember): Promise<v
   await follow(old, current)
 }
 
-test('relation files that a crashed primary wrote without WAL are suspect and force a new copy, because the new primary reuses their numbers; older tables with higher numbers are not suspect', async () => {
+test('a crashed primary gets a new copy if it has relation files that it wrote without WAL and whose file numbers the new primary has reused; older tables with higher file numbers are not mistaken for such files', async () => {
   const old = await primaryWithSource()
   await restartAtOid(old, 60_000)
   await run(

@@ -255,7 +255,7 @@ test('1.5 cancelling a start launches no postmaster if none was launched yet, an
   assert.equal(await starting, 'failed')
 })
 
-test('1.7 while the archiver still works, a stop calls onSafePoint once, and then onShutdownCheckpoint until it returns true', async () => {
+test('1.7 while the archiver delays a shutdown, the agent reports once that no client can write any more (onSafePoint), and then offers the LSN of the shutdown checkpoint (onShutdownCheckpoint) until that handler returns true', async () => {
   const archiving = await newCluster()
   try {
     const untilTold = 'for i in $(seq 200); do test -e told || sleep 0.05; done'
@@ -395,7 +395,7 @@ test('a standby that is promoted by hand while it is restarted to follow comes b
   assert.equal(await alone.sql('SELECT pg_is_in_recovery()'), 't')
 })
 
-test('a restart whose caller stops waiting still fires on_restart when the server accepts connections, and a later return from `starting` fires on_start', async (t) => {
+test('on_restart fires once a restarted server accepts connections, even if the agent had stopped waiting for it; if the state later goes from `starting` to `running` without a restart, on_start fires', async (t) => {
   const { lifecycle, callbacks, postgres } = agent()
   await lifecycle.start(START, never)
   t.after(() => lifecycle.stop(STOP, never))

@@ -32,7 +32,7 @@ test('a promotion to the next timeline ID needs no placeholder history file', as
   assert.deepEqual(await names(), [])
 })
 
-test('a timeline ID that is not ahead of the current one, or absurdly far ahead, is refused', async (t) => {
+test('a promotion cannot skip to a timeline ID that is not ahead of the current one, or is absurdly far ahead', async (t) => {
   const { dataDir, names } = await directory(t)
   for (const begins of [2, 3, 4_000_000_000])
     assert.ok('refusal' in (await passTimelines(dataDir, timeline(3), timeline(begins))))

@@ -60,7 +60,7 @@ test('in a pause a standby is not restarted while a request for its promotion is
   assert.deepEqual([await startTime(), member.postgres.state], [since, 'running'])
 })
 
-test('a promotion by hand that ends after the last check of a restart is not undone by that restart', async () => {
+test('in a pause, a standby that is promoted by hand just before the agent stops it for a restart comes back as a primary', async () => {
   promoteBeforeSignal()
   await member.lifecycle.follow(RESTART, never)
   assert.deepEqual([await isStandby(), member.postgres.role, member.postgres.state], [false, 'primary', 'running'])
@@ -73,7 +73,7 @@ test('in a pause, a stop for a rewind fails if the standby was promoted by hand 
   assert.equal(await isStandby(), false)
 })
 
-test('a server that is promoted during its restart comes back as a standby if the pause has ended by then', async (t) => {
+test("a standby that is promoted by hand just before the agent stops it for a restart comes back as a standby if the cluster's pause ends while the server is down", async (t) => {
   promoteBeforeSignal()
   const close = member.sql.close.bind(member.sql)
   t.mock.method(member.sql, 'close', () => {

@@ -54,7 +54,7 @@ function standby(t: TestContext, paused: boolean) {
   return { host, problems, lifecycle, promote: () => rmSync(signalFile, { force: true }) }
 }
 
-test('when a stop is called off because the DBA promotes the standby during its restartpoint, the problem shutdown_waits is cleared', async (t) => {
+test('in a pause, if the DBA promotes a standby during the restartpoint that precedes its restart, the restart is called off, and the problem shutdown_waits is cleared', async (t) => {
   const { host, problems, lifecycle, promote } = standby(t, true)
   host.duringCheckpoint = () => {
     problems.report('shutdown_waits', 'the shutdown of PostgreSQL waits for a CHECKPOINT')
@@ -64,7 +64,7 @@ test('when a stop is called off because the DBA promotes the standby during its 
   assert.deepEqual(problems.list, [])
 })
 
-test('a restart is called off if the DBA pauses and promotes during its restartpoint', async (t) => {
+test('the restart of a standby is called off if the DBA pauses the cluster and promotes the standby during the restartpoint that precedes the stop', async (t) => {
   const { host, lifecycle, promote } = standby(t, false)
   host.duringCheckpoint = () => {
     host.paused = true
@@ -73,7 +73,7 @@ test('a restart is called off if the DBA pauses and promotes during its restartp
   assert.equal(await lifecycle.follow(RESTART, never), 'failed')
 })
 
-test('in a pause, a standby that is promoted by hand and exits while the agent writes its files is started as a standby again', async (t) => {
+test('in a pause, a standby that is promoted by hand and then exits, both while the agent writes the recovery settings for its restart, is started as a standby again', async (t) => {
   const { host, lifecycle, promote } = standby(t, true)
   host.whileFilesAreWritten = () => {
     if (host.isAlive) promote()

@@ -47,7 +47,7 @@ test('the error of archive_command is read from the file of the logging collecto
   assert.equal(errors.of('B', dataDir, now), null)
 })
 
-test('without a log to read, a trial of archive_command runs at most once a minute, and its error has no secrets', async () => {
+test('if no server log shows why archiving fails, the agent finds the error by a test write to the repository, at most once a minute, and masks secrets in it', async () => {
   let trials = 0
   const errors = new ArchiveError(async () => `${'I'.repeat(++trials)} at line 3: abc`)
   const shows = (text: string, atMs: number): Promise<unknown> =>
@@ -103,7 +103,7 @@ test('the reported error of archive_command stays the same if only a random file
   assert.deepEqual([...shown], [null, 'open tmp.3fa9c1de: denied', 'open tmp.b07e44aa: disk full'])
 })
 
-test('only an archive_command that is a plain call of pgBackRest gets a trial run', () => {
+test('to find out why archiving with pgBackRest fails, the agent makes a test write only if archive_command is a plain call with --stanza and at most --config', () => {
   assert.deepEqual(pgBackRestCall('pgbackrest --config=/a.conf --stanza=s archive-push "%p"'), {
     words: ['pgbackrest', '--config=/a.conf', '--stanza=s'],
     stanza: 's',
@@ -120,7 +120,7 @@ test('only an archive_command that is a plain call of pgBackRest gets a trial ru
     assert.equal(pgBackRestCall(other), null, other)
 })
 
-test('an archive_command with WAL-G gets a trial run only if it is a plain call, and the trial keeps its envdir or --config', () => {
+test('to find out why archiving with WAL-G fails, the agent makes a test write only if archive_command is a plain call, and uses the same envdir or --config', () => {
   assert.deepEqual(walGCall('envdir "/run/env" wal-g wal-push "%p"'), ['envdir', '/run/env', 'wal-g'])
   assert.deepEqual(walGCall('/bin/wal-g --config=/a.json  wal-push %p'), ['/bin/wal-g', '--config=/a.json'])
   for (const other of [
@@ -131,7 +131,7 @@ test('an archive_command with WAL-G gets a trial run only if it is a plain call,
     assert.equal(walGCall(other), null, other)
 })
 
-test("the error of WAL-G's write check is quoted, unless that release has no such check", async (t) => {
+test('if the test write with `wal-g st check write` fails, its error is reported, unless the installed WAL-G does not know that command', async (t) => {
   const folder = mkdtempSync(join(tmpdir(), 'matriarch-wal-g-'))
   t.after(() => rmSync(folder, { recursive: true }))
   const tried = (script: string): Promise<string | null> => {

@@ -36,7 +36,7 @@ test("each place that sets synchronous_commit to local or off is found, even if 
   await finds('ALTER DATABASE template1', 'ALTER ROLE app IN DATABASE postgres', 'ALTER SYSTEM')
 })
 
-test('a server that takes no connections yet is not asked, so its log gets no FATAL', async (t) => {
+test('a server that takes no connections yet is not queried for its synchronous_commit settings, so its log gets no FATAL', async (t) => {
   const cluster = await newCluster()
   await cluster.configure('hot_standby = off\n')
   writeFileSync(join(cluster.dataDir, 'standby.signal'), '')

@@ -233,7 +233,7 @@ test('an observation does not log in to a server that is shutting down', async (
   assert.deepEqual([seen.reason, seen.sqlState], ['the database system is shutting down', undefined])
 })
 
-test('standby names are recognized as enforced without track_activities, which hides wait events before PostgreSQL 14', async (t) => {
+test('the agent confirms that the checkpointer has loaded synchronous_standby_names even with track_activities off, which hides wait events before PostgreSQL 14', async (t) => {
   const cluster = await newCluster()
   const server = serverOf(cluster)
   t.after(async () => {

@@ -26,7 +26,7 @@ async function clientOf(member: TestMember): Promise<pg.Client> {
   return client
 }
 
-test('a query that blocks replay is spared where max_standby_streaming_delay was raised, and otherwise ended at once', async () => {
+test("when commits wait for a standby's replay, its agent ends a query that blocks that replay at once, unless max_standby_streaming_delay is -1 or above its default", async () => {
   await leaveRoot()
   const primary = await herd.primary()
   await primary.ask('CREATE TABLE public.locked AS SELECT 1')

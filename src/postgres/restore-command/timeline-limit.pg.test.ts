@@ -89,7 +89,7 @@ test('a DCS that was restored from an older snapshot does not keep a member from
   await until(async () => (await limit()) === '3\n', 'the next primary limits the timelines again', 30_000)
 })
 
-test('the timeline limit keeps an adopted standby from fetching later timelines, but does not apply to a snapshot of it that is started by hand', async () => {
+test("a standby that the agent has adopted fetches no timeline later than the cluster's from the archive, but a snapshot of that standby that is started by hand does", async () => {
   const member = behind[2] ?? assert.fail()
   const env = { ...process.env, PATH: `${await postgresBinDir()}:${process.env['PATH']}`, PGDATA: member.dataDir }
   const shell = (line: string): Promise<unknown> => promisify(execFile)('sh', ['-ec', line], { cwd: member.root, env })

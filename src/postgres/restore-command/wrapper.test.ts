@@ -74,7 +74,7 @@ test('the wrapper repeats a restore_command that exits with 127, which would oth
   }
 })
 
-test('a history file above the timeline limit is not fetched, and a promotion gets a placeholder history file instead', async () => {
+test("the wrapper fetches no history file of a timeline later than the cluster's; if the archive has such a file during a promotion, the wrapper writes a placeholder history file instead", async () => {
   const self = processStat(process.pid)
   assert.ok(self)
   for (const shell of SHELLS) {

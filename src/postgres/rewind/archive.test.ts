@@ -70,7 +70,7 @@ test('a segment that has lost its .ready file while it was copied is not archive
   assert.deepEqual(await readdir(archive), [])
 })
 
-test('without room for a temporary copy, a segment is archived straight from pg_wal only if the caller allows that', async (t) => {
+test('without room for a temporary copy of a segment, archiving fails, unless the option mayReadInPlace lets archive_command read the segment straight from pg_wal', async (t) => {
   const { context, root, archive } = await waiting(t, '')
   const attempt = (may: boolean): Promise<string | null> =>
     archiveSnapshot(context, `cp %p ${ARCHIVED}`, SEGMENT, t.signal, {

@@ -312,7 +312,7 @@ test('11 a server that does not answer the query for its role, or refuses the lo
   assert.equal(await ask(3000), 'not-running')
 })
 
-test("the check of another member's role after a pause recognizes a standby, even if the rewind user has no grants", async () => {
+test("after a pause, another member's standby is recognized as a standby even if the rewind user lacks the grants to check whether a PITR is under way there", async () => {
   const first = await herd.primary('node-1')
   await first.ask("CREATE ROLE ungranted LOGIN PASSWORD 'secret'")
   const second = await herd.replicaOf(first, 'node-2')
@@ -482,7 +482,7 @@ test('6.4 and 6.5 completed segments are archived before a rewind, and a segment
   }
 })
 
-test('6.5 data whose marker shows no end of pg_rewind never start, even if the rewind looks complete and the directory cannot be moved aside', async () => {
+test('6.5 a data directory that still has the marker of an unfinished rewind is never started, even if the rewind looks complete and the directory cannot be moved aside', async () => {
   const { old, current } = await diverged()
   assert.deepEqual(await old.recovery.rewind(current.upstream, never), { kind: 'done' })
   const note = join(old.dataDir, 'matriarch.unfinished')

@@ -39,7 +39,7 @@ const CASES: readonly (readonly [what: string, isReady: boolean, ...looks: Look[
 ]
 
 for (const [what, isReady, ...looks] of CASES)
-  test(`the copy of a logical slot is ${isReady ? 'ready' : 'unverified'} if ${what}`, () => {
+  test(`a standby's copy of a logical slot is ${isReady ? 'ready' : 'not yet known to be usable'} for a failover if ${what}`, () => {
     const last = looks.reduce<Readiness>(
       (before, look) => {
         const [copy = null, original = null, physical = null] = look.map((xmin) => xmin?.toString())

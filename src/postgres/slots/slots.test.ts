@@ -370,7 +370,7 @@ test('7.4 17+: a former primary does not drop its failover slot while the new pr
   assert.deepEqual(plan(own, { ...patroni, published: { l: 80 } }), ['drop l'])
 })
 
-test("7.4 17+: the agent holds back PostgreSQL's synchronization of failover slots wherever it could fail or drop the last copy of a slot", () => {
+test('7.4 17+: sync_replication_slots is kept off on a primary with a failover slot, and on a standby whose failover slot is no synchronized copy, has a gap, or is recorded in the DCS for a timeline other than that of the primary', () => {
   const holds = (synced: boolean, records: SlotRecords, inRecovery = true): boolean =>
     holdsSynchronization({
       situation: situation({ ...FORMER, records }),
@@ -472,7 +472,7 @@ test('a demoted cluster drops its logical slots, but not while its swap can be r
   assert.deepEqual(plan(slots, { ...leader, dynamic: { ...demoted, pause: true } }), [])
 })
 
-test('a former primary reports its unmanaged slots until the new primary has opened their gaps', () => {
+test('a former primary publishes the logical slots that consumers had created on it, until the new primary has recorded a slot gap for them', () => {
   const unmanaged = new UnmanagedSlots()
   const seen = (inRecovery: boolean) => ({ at: 0, inRecovery, slots: [logical('l')] }) as unknown as Observation
   unmanaged.note(['l'], situation(), seen(false))

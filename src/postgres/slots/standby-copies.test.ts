@@ -9,7 +9,7 @@ import type { SlotSituation } from '../core/wanted-slots.ts'
 import type { SlotParts } from './slots.ts'
 import { StandbyCopies } from './standby-copies.ts'
 
-test('an unverified copy of a logical slot is advanced to a position queried from the primary, because none is published during a switchover', async () => {
+test("a standby's copy of a logical slot that is not yet ready for a failover is advanced to a position queried from the primary, because the DCS has no position during a switchover", async () => {
   const originals = [
     { name: 'a', type: 'physical', catalog_xmin: '700' },
     { name: 'x', type: 'logical', catalog_xmin: '750', confirmed_flush_lsn: '0/200' },

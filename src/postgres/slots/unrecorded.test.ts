@@ -78,7 +78,7 @@ test('a failover slot that the DCS has no record of gets a gap if another standb
   assert.equal(gapOf({ other, dropped: ['l'] }), undefined)
 })
 
-test("a former primary's report of an unrecorded slot opens a gap, which a new slot of the same name does not hide", () => {
+test('if a former primary publishes that it had a slot which the DCS has no record of, that slot gets a gap, even if a new slot of the same name was created on the new primary', () => {
   const other = { unrecorded_slots: { l: 110 } }
   assert.deepEqual(promoted({ other })['l']?.gap, { cause: 'missing', at: 100 })
   assert.equal(gapOf({ other, slot: { failover: true, synced: false } }), 'missing')
@@ -86,7 +86,7 @@ test("a former primary's report of an unrecorded slot opens a gap, which a new s
   assert.equal(gapOf({ other, dynamic: { acknowledged_slot_gaps: { l: '0/6E' } } }), undefined)
 })
 
-test('a former primary reports a slot until the DCS has recorded the slot or its gap', () => {
+test('a former primary keeps publishing that it had a failover slot until the DCS has a record of that slot or of its gap', () => {
   const record = { lsn: 90, timeline: 2, database: 'd', plugin: 'p', failover: true }
   const reports = (status: JsonObject): boolean => isUnrecorded(situation({ status }, 'old'), 'l', lsn(80))
   assert.equal(reports({}), true)

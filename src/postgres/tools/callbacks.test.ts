@@ -29,7 +29,7 @@ test('9.1 a callback gets its configured arguments, the action, the role and the
   await until(async () => (await called()) === 'my arg on_role_change primary demo\n')
 })
 
-test('firing on_start sets the flag `attempted` even if no script is configured, and firing on_reload does not', async (t) => {
+test("the agent remembers that it has announced the server's role once on_start has fired, even if no script is configured, but not after on_reload alone", async (t) => {
   const { made } = await setUp(t, () => ({}))
   made.fire('on_reload', 'primary')
   assert.equal(made.attempted, false)

@@ -143,7 +143,7 @@ test('a slot does not count as making progress if its position moves backwards, 
   assert.deepEqual([stillMs(90, 20), stillMs(91, 30)], [20, 0])
 })
 
-test('a slot counts as awaited by the primary if its standby is synchronous, or if synchronous_standby_names or synchronized_standby_slots names it', () => {
+test('commits or logical consumers are taken to wait for the standby of a slot if that standby is synchronous, or is named in synchronous_standby_names, or if synchronized_standby_slots names the slot', () => {
   const slots = ['db_2', 'cdc_guard', 'star', 'other'].map((name) => ({
     slot_name: name,
     restart_lsn: '0/1',
@@ -156,7 +156,7 @@ test('a slot counts as awaited by the primary if its standby is synchronous, or 
   )
 })
 
-test("with synchronous_standby_names = '*', every physical slot counts as awaited by the primary until one standby is synchronous", () => {
+test("with synchronous_standby_names = '*', commits are taken to wait for the standby of every physical slot until one standby is synchronous", () => {
   const awaited = (synchronous: boolean): readonly boolean[] => {
     const slots = [
       { slot_name: 'n2', restart_lsn: '0/1', synchronous },

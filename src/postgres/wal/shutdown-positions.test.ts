@@ -31,14 +31,14 @@ function waldump(records: Readonly<Record<string, string>>): Commands {
 const positions = (records: Readonly<Record<string, string>>, control: ControlData | null = CONTROL) =>
   shutdownPositions(waldump(records), '/d', control, new AbortController().signal)
 
-test('if a segment switch precedes the shutdown checkpoint, the field "previous" is the LSN of the switch record', async () => {
+test('if a segment switch precedes the shutdown checkpoint, the position that a stopped primary publishes (`previous`) is the LSN of the switch record', async () => {
   assert.deepEqual(await positions({ '0/3000028': CHECKPOINT, '0/20001A8': SWITCH }), {
     checkpoint: 0x3000028,
     previous: 0x20001a8,
   })
 })
 
-test('if no segment switch precedes the shutdown checkpoint, the field "previous" is the LSN of the checkpoint itself', async () => {
+test('if no segment switch precedes the shutdown checkpoint, the position that a stopped primary publishes (`previous`) is the LSN of the checkpoint itself', async () => {
   for (const before of [COMMIT, ''])
     assert.deepEqual(await positions({ '0/3000028': CHECKPOINT, '0/20001A8': before }), {
       checkpoint: 0x3000028,
@@ -51,7 +51,7 @@ test('if the shutdown checkpoint is in the middle of a segment, its LSN is taken
   assert.deepEqual(await positions({}, { ...CONTROL, checkpointLsn: checkpoint }), { checkpoint, previous: checkpoint })
 })
 
-test('there are no shutdown positions if the server is not shut down as a primary, or no shutdown checkpoint is at the recorded position', async () => {
+test('no LSN of a shutdown checkpoint is returned if the server was not shut down as a primary, or if the WAL has no such record where the control file points', async () => {
   const all = { '0/3000028': CHECKPOINT }
   assert.equal(await positions(all, null), null)
   assert.equal(await positions(all, { ...CONTROL, clusterState: 'shut down in recovery' }), null)

@@ -415,7 +415,8 @@ test('if a member that missed an election wins with the vote of a leader whose d
   const group = new Group([A, B, C])
   group.start(A, 7)
   group.start(C, 3)
-  // A and C each win an election here, so the test shows that terms are skipped in every campaign, and not only in the first after a start.
+  // Each campaign skips some terms (A 7, C 3), so that two members are unlikely to win the same term. A and C each win an election first, to show
+  // that this holds for every campaign, and not only for the first after a start.
   group.elect(C)
   group.of(C).transfer(A)
   group.settle()

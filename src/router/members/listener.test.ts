@@ -66,7 +66,7 @@ test('a member that refuses the credentials is treated as silent if its agent is
   assert.equal((await listen([401, 401], PICTURE, 'another')).seen.isHeard, false)
 })
 
-test('a router that is being removed sends leaving=true to the member at once, and in each later request', async () => {
+test('a router that is being removed tells the member so at once, with leaving=true in a separate request, and repeats that in each later request', async () => {
   const urls: URL[] = []
   const end = new AbortController()
   let isLeaving = false

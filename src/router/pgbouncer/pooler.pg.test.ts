@@ -134,7 +134,7 @@ test('sending read-only clients to another server logs no error', { skip }, asyn
   one.close()
 })
 
-test('the router restores server_login_retry shortly after it releases the clients, but not if the setting was changed in the meantime', {
+test('the router, which sets server_login_retry to 0 for a moment when it releases the clients, does not restore the old value if another one was set meanwhile', {
   skip,
 }, async () => {
   let endPause = (): void => {}

@@ -184,7 +184,7 @@ test('if a standby of the old cluster is to be promoted during a cutover, the cu
   assert.equal(world.record.isMoving, false)
 })
 
-test('when the agent sees by itself that a cutover has begun, it holds no clients until matriarchctl asks it to', async () => {
+test("the old cluster's agent does not hold clients merely because the upgrade record shows that a cutover has begun; it waits for matriarchctl's request", async () => {
   const { keeper, world, time, done } = agent(printUpgradeRecord(RECORD), 'orders')
   await keeper.follow(signal)
   world.record = moveBegun(RECORD)

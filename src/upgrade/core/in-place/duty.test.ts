@@ -25,6 +25,13 @@ const FACTS = {
 }
 const BACK = { lockOwner: 'db3', clusterSystem: 'old', ownSystem: 'new' }
 
+/**
+ * The actions whose names do not explain them:
+ * - `serve`: run the usual HA cycle. `prepare`: the same, on the leader while the upgrade is being prepared.
+ * - `promise`: a replica records that it has the new programs and will not take over during the conversion.
+ * - `settle files`: make either the old or the upgraded cluster the data directory, and remove the upgrade's work folder.
+ * - `keep the way back`: stay stopped with the old data, so that a rollback remains possible.
+ */
 const CASES: readonly (readonly [InPlacePhase, string, Partial<DutyFacts>, Duty['kind']])[] = [
   ['preparing', 'db1', {}, 'prepare'],
   ['preparing', 'db2', {}, 'serve'],
@@ -54,7 +61,7 @@ const CASES: readonly (readonly [InPlacePhase, string, Partial<DutyFacts>, Duty[
 ]
 
 for (const [phase, name, facts, expected] of CASES)
-  test(`in the phase "${phase}" of an upgrade in place that db1 leads and in which db3 keeps the old data, the next action of ${name} is "${expected}" (facts that differ from the default: ${JSON.stringify(facts)})`, () => {
+  test(`in the phase "${phase}" of an upgrade in place that db1 leads and in which db3 keeps the old data for a rollback, the next action of ${name} is "${expected}" (facts that differ from the default: ${JSON.stringify(facts)})`, () => {
     assert.equal(dutyOf({ ...FACTS, name, record: { ...RECORD, phase }, ...facts }).kind, expected)
   })
 
