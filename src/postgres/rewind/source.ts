@@ -104,8 +104,8 @@ export class UpstreamQuestions {
     const keywords = this.#keywords(upstream, this.#rewindUser())
     if (role !== 'standby' || !keywords) return role
     const rows = await this.#ask({ ...keywords, options: OPTIONS }, (query) => query(ROLE_AFTER_PAUSE), signal)
-    // A user without the grant will never get this answer, so the server counts as a standby. `unknown` would block the election for as long as
-    // it sends WAL.
+    // A rewind user that is not allowed to call `pg_stat_file` can never tell a standby from a restore that will open for writes. The server then
+    // counts as a standby, because `unknown` would block the election for as long as that server sends WAL.
     if (rows instanceof NoAnswer && rows.sqlState === INSUFFICIENT_PRIVILEGE) return role
     // One lost answer during a long restore must not count as its end.
     const answer = rows instanceof NoAnswer ? null : rows[0]?.['role']
