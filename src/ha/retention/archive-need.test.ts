@@ -6,10 +6,12 @@ import { archiveFacts, archiveNeed } from './archive-need.ts'
 
 const LAST_LEADER = { name: 'b', conn_url: '', api_url: '', version: '4.1.0', lease_ms: 0 }
 
-/** Member a is at LSN 1000 and has run one cycle. */
+/** Member a is at LSN 1000. It has followed b for one cycle, and has then run one cycle in which `leader` has the lock. */
 async function needOf(leader: string | null, published: number, config: JsonObject = {}, keys: JsonObject = {}) {
-  const s = new Scene().config({ maximum_lag_on_failover: 1e9, ...config }).leader(leader)
+  const s = new Scene().config({ maximum_lag_on_failover: 1e9, ...config }).leader('b')
   s.server.lsn = 1000
+  await s.cycle()
+  s.leader(leader)
   for (const [key, value] of Object.entries({ status: { optime: published, last_leader: LAST_LEADER }, ...keys }))
     s.keys.set(key, JSON.stringify(value))
   const { rule } = await s.cycle()
