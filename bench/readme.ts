@@ -5,7 +5,7 @@ import type { Run } from './run.ts'
 
 const HEADING = "Seconds without commits when the primary's host goes silent"
 const TABLE = new RegExp(`^\\| ${HEADING}.*\\n(\\|.*\\n)+`, 'm')
-const SENTENCE = /^A switchover at 1,000 transactions a second .*$/m
+const SENTENCE = /^A switchover (at|under) .*$/m
 
 /** Replaces the table of a silent host and the sentence about a busy switchover. */
 export function withFigures(readme: string, runs: readonly Run[]): string {
@@ -42,17 +42,18 @@ function silentHost(rows: readonly Row[]): string {
 
 /** The sentence about a switchover under load, from the newest conditions in which both Matriarch and Patroni were measured. */
 function busySwitchover(rows: readonly Row[]): string {
-  const start = 'A switchover at 1,000 transactions a second'
   const pairs = rows.flatMap(({ scenario, conditions: { load, dcs, settings }, series }) => {
     if (scenario !== 'switchover' || load !== 'busy' || Object.keys(settings).length > 0) return []
     const [ours = [], theirs = []] = ['matriarch', 'patroni'].map((name) =>
       series.filter(({ agent }) => agent === name).flatMap((one) => valuesOf(one, 'gapMs')),
     )
+    const rates = series.filter(({ agent }) => agent === 'matriarch').flatMap((one) => valuesOf(one, 'tps'))
     const where = dcs === null ? "on the quick start's cluster" : 'with asynchronous replication'
-    return ours.length > 0 && theirs.length > 0 ? [{ ours, theirs, where }] : []
+    return ours.length > 0 && theirs.length > 0 ? [{ ours, theirs, rates, where }] : []
   })
   const last = pairs.at(-1)
-  if (!last) return `${start} is ${NOT_MEASURED}.`
-  const { ours, theirs, where } = last
-  return `${start} stops commits for ${seconds(median(ours))} s, and with Patroni for ${seconds(median(theirs))} s (medians of ${Math.min(ours.length, theirs.length)} runs, ${where}).`
+  if (!last) return `A switchover under load is ${NOT_MEASURED}.`
+  const { ours, theirs, rates, where } = last
+  // A slow machine does not reach the rate that the benchmark asks for.
+  return `A switchover at ${Math.floor(median(rates))} transactions a second stops commits for ${seconds(median(ours))} s, and with Patroni for ${seconds(median(theirs))} s (medians of ${Math.min(ours.length, theirs.length)} runs, ${where}).`
 }
