@@ -20,7 +20,7 @@ async function upstreams({ leader, tags = {}, settings = {} }: Situation) {
   assert.ok(view)
   const c = newCycle(s.ha, leader === null ? { ...view, leader: null } : view, new AbortController().signal)
   const name = (upstream: ReturnType<typeof chooseUpstream>): string =>
-    upstream === null ? 'nobody' : upstream.kind === 'remote' ? 'remote' : upstream.member.name
+    upstream === null ? 'no server' : upstream.kind === 'remote' ? 'remote' : upstream.member.name
   const upstream = chooseUpstream(c)
   return { follows: name(upstream), rewindsTo: name(divergenceSource(c)), upstream }
 }
@@ -42,9 +42,9 @@ const CASES: readonly (readonly [title: string, situation: Situation, follows: s
     'b',
     'b',
   ],
-  ['no server if it has the tag nostream', { leader: 'b', tags: { nostream: true } }, 'nobody', 'b'],
-  ['no server if it holds the lock itself', { leader: 'a' }, 'nobody', 'nobody'],
-  ['no server if there is no leader', { leader: null }, 'nobody', 'nobody'],
+  ['no server if it has the tag nostream', { leader: 'b', tags: { nostream: true } }, 'no server', 'b'],
+  ['no server if it holds the lock itself', { leader: 'a' }, 'no server', 'no server'],
+  ['no server if there is no leader', { leader: null }, 'no server', 'no server'],
   [
     'the remote primary if it is the leader of a standby cluster',
     { leader: 'a', settings: STANDBY },
@@ -56,7 +56,7 @@ const CASES: readonly (readonly [title: string, situation: Situation, follows: s
   [
     'no server if its standby cluster is paused and has no leader',
     { leader: null, settings: { ...STANDBY, pause: true } },
-    'nobody',
+    'no server',
     'remote',
   ],
 ]

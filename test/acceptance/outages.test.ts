@@ -215,7 +215,7 @@ told(
     }
     await sleep(3 * TIMING.loopWait * 1000)
     assert.equal(leader.postmasterPid(), before.postmaster)
-    assert.equal(await cluster.store.get(cluster.key('leader')), null, 'nobody takes over from a primary that runs')
+    assert.equal(await cluster.store.get(cluster.key('leader')), null, 'no replica replaces a primary that runs')
     for (const other of others) assert.equal((await other.rest('GET', '/primary'))?.status, 503)
     await leader.start()
     assert.equal(await cluster.healthy(HEAL_MS), leader)

@@ -27,7 +27,7 @@ export interface StoreStyle {
   /** How long after a change members hear of it. */
   readonly watchDelayMs: number
   /**
-   * The DCS accepts writes of the keys that only the leader may write, without checking who has the lock. A scenario uses this to disable that
+   * The DCS accepts writes of the keys that only the leader may write, without checking that the writing member has the lock. A scenario uses this to disable that
    * safeguard.
    */
   readonly ignoresHolder?: boolean
