@@ -9,13 +9,11 @@ import { TimelineSession } from './timeline-session.ts'
 const never = new AbortController().signal
 
 function standby() {
-  const faults = { isKeptOneBroken: false, isKeptOneSilent: false }
-  const server = { timeline: 3, logins: 0, open: 0, ...faults, letTimePass: (): void => {} }
+  const server = { timeline: 3, logins: 0, open: 0, isKeptOneBroken: false, letTimePass: (): void => {} }
   const connection = (): SqlConnection => {
     let isOpen = false
     const query: SqlConnection['query'] = async () => {
       if (isOpen && server.isKeptOneBroken) return { kind: 'unreachable', reason: 'connection reset' }
-      if (isOpen && server.isKeptOneSilent) return new Promise(() => {})
       if (!isOpen) Object.assign(server, { logins: server.logins + 1, open: server.open + 1 })
       isOpen = true
       return { kind: 'rows', rows: [{ timeline: server.timeline }] }
@@ -44,19 +42,6 @@ test('timeline queries in quick succession share one login, and each gets a fres
   server.letTimePass()
   await setImmediate()
   assert.equal(server.open, 0)
-})
-
-test('two concurrent timeline queries reuse the connection of an earlier query, but the second opens a new one if the first gets no answer', async () => {
-  const { server, identify } = standby()
-  await identify()
-  assert.deepEqual(await Promise.all([identify(), identify()]), [3, 3])
-  assert.deepEqual([server.logins, server.open], [1, 1])
-  server.isKeptOneSilent = true
-  void identify()
-  const second = identify()
-  server.letTimePass()
-  assert.equal(await second, 3)
-  assert.equal(server.logins, 2)
 })
 
 test('if the connection kept from the last timeline query is broken, a new one is opened, and closed again if the caller forbids keeping it', async () => {

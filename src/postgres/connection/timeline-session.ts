@@ -9,8 +9,6 @@ const QUESTION = { sql: 'IDENTIFY_SYSTEM', limitMs: 3000 }
 const SUPERUSER_LIMIT_MS = 1000
 const REPLICATION = { replication: 'true', options: '-c statement_timeout=2000', connect_timeout: '3' }
 const KEPT_MS = 250
-/** How long a query waits for the kept connection while another query uses it. After that a login of its own is likely to be faster. */
-const IN_USE_MS = 20
 
 type Parts = Pick<Context, 'clock' | 'connector' | 'log'>
 
@@ -29,8 +27,6 @@ export class TimelineSession {
   readonly #context: Parts
   readonly #logins: Logins
   #kept: { readonly connection: SqlConnection; readonly taken: AbortController } | null = null
-  /** The query that uses the kept connection now. */
-  #user: Promise<SqlOutcome> | null = null
 
   constructor(context: Parts, logins: Logins) {
     this.#context = context
@@ -39,15 +35,9 @@ export class TimelineSession {
 
   /** @param mayKeep whether the connection may stay open, asked after the answer; a primary would list the connection among its standbys */
   async identify(mayKeep: () => boolean, signal: AbortSignal): Promise<Timeline | null> {
-    // The promotion asks at the same moment as the cycle that began it, and would otherwise have to log in.
-    if (this.#user) await Promise.race([this.#user, this.#context.clock.sleep(IN_USE_MS, signal)])
-    const usesKept = this.#kept !== null
-    const asking = this.#askAsReplicationUser(mayKeep, signal)
-    if (usesKept) this.#user = asking
-    const outcome = await asking.finally(() => {
-      if (this.#user === asking) this.#user = null
-    })
-    return timelineOf(outcome) ?? timelineOf(await this.#askAsSuperuser(signal))
+    return (
+      timelineOf(await this.#askAsReplicationUser(mayKeep, signal)) ?? timelineOf(await this.#askAsSuperuser(signal))
+    )
   }
 
   close(): void {
