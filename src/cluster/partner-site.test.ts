@@ -21,6 +21,7 @@ function site(on: number | null, local: Switches, recorded: Switches | null = lo
     systemIdentifier: '7',
     recorded: recorded && parseHistory({ text, version: '1' } as StoredValue),
     local: on === null ? null : { timeline: timeline(on), switches: switchesOf(local) },
+    followed: null,
   }
 }
 

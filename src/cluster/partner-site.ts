@@ -45,6 +45,8 @@ export interface OwnHistory {
   readonly systemIdentifier: string | null
   readonly recorded: History | null
   readonly local: { readonly timeline: Timeline; readonly switches: readonly TimelineSwitch[] } | null
+  /** The timeline that this site has streamed from its partner before its own promotion; `null` if none is known. */
+  readonly followed: Timeline | null
 }
 
 /** The system identifier and timeline history that the partner's primary reports. */
@@ -74,9 +76,8 @@ export function takeoverBy(partner: PartnerPrimary, own: OwnHistory): TimelineSw
  *
  * The histories look the same if this site is the promoted one, and the partner is a lost site that has opened again from a replica with less WAL. In
  * that case this site has streamed the forked timeline from the partner, so its own fork was its promotion and no failover, and the result is false.
- * @param followed the last timeline that this site has streamed from the partner, or `null` if none is known
  */
-export function hasLeftFirst(partner: PartnerPrimary, own: OwnHistory, followed: Timeline | null): boolean {
+export function hasLeftFirst(partner: PartnerPrimary, own: OwnHistory): boolean {
   if (partner.systemIdentifier !== own.systemIdentifier) return false
   const fork = [...(own.local?.switches ?? []), ...switchesIn(own.recorded)]
     .toSorted((a, b) => a.timeline - b.timeline)
@@ -85,7 +86,7 @@ export function hasLeftFirst(partner: PartnerPrimary, own: OwnHistory, followed:
       return theirs ? [{ timeline, leadBytes: switchpoint - theirs.switchpoint }] : []
     })
     .find(({ leadBytes }) => leadBytes !== 0)
-  return fork !== undefined && fork.leadBytes > 0 && fork.timeline !== followed
+  return fork !== undefined && fork.leadBytes > 0 && fork.timeline !== own.followed
 }
 
 /**

@@ -50,6 +50,13 @@ export function highestCredible(own: Timeline, told: readonly (Timeline | null |
   return told.reduce<Timeline>((most, one) => (one && one > most && one - own < MOST_PASSED_OVER ? one : most), own)
 }
 
+/** The highest timeline that a control file names. A standby is on that of its minimum recovery point before any checkpoint has recorded it. */
+export function controlTimeline(
+  control: { readonly checkpointTimeline: Timeline | null; readonly minRecoveryTimeline: Timeline | null } | null,
+): Timeline {
+  return timeline(Math.max(control?.checkpointTimeline ?? 0, control?.minRecoveryTimeline ?? 0))
+}
+
 /** The first 8 hexadecimal digits of a WAL file name, or the name of a history file without its ending. */
 export function timelineHex(t: Timeline): string {
   return t.toString(16).toUpperCase().padStart(8, '0')

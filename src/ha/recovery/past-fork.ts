@@ -8,6 +8,7 @@
  */
 import { switchesIn } from '../../cluster/keys/history.ts'
 import { maxLsn, printLsn } from '../../cluster/wal/lsn.ts'
+import { controlTimeline } from '../../cluster/wal/timeline.ts'
 import { withBudget } from '../../ports/clock.ts'
 import { divergenceSource } from '../upstream.ts'
 import type { Cycle } from '../world.ts'
@@ -29,7 +30,7 @@ export async function staysDownForRepair(c: Scope): Promise<boolean> {
   const source = divergenceSource(c)
   if (source?.kind !== 'member' || source.member.data.role !== 'primary') return false
   const control = await c.dataDirectory.controlData(c.signal)
-  const own = Math.max(control?.checkpointTimeline ?? 0, control?.minRecoveryTimeline ?? 0)
+  const own = controlTimeline(control)
   const fork = switchesIn(c.view.history).find(({ timeline }) => timeline === own)?.switchpoint
   if (fork === undefined) return false
   // The WAL before the last checkpoint may have been recycled.

@@ -1,7 +1,7 @@
 /** Asks the servers of the partner site whether it was promoted while this member's site was down. */
 import { type ServerAddress, upgradeSystems } from '../../cluster/partner-site.ts'
 import { localTimeMs } from '../../cluster/text/timestamp.ts'
-import { timeline } from '../../cluster/wal/timeline.ts'
+import { controlTimeline } from '../../cluster/wal/timeline.ts'
 import { withBudget } from '../../ports/clock.ts'
 import { SOURCE_ANSWER_MS } from '../recovery/examine.ts'
 import type { Finding } from '../state/partner.ts'
@@ -28,7 +28,7 @@ export function askPartner(c: PartnerScope, servers: readonly ServerAddress[]): 
 
 async function ownSite({ view, settings, dataDirectory }: PartnerScope, signal: AbortSignal): Promise<OwnSite> {
   const control = await dataDirectory.controlData(signal)
-  const last = timeline(Math.max(control?.checkpointTimeline ?? 0, control?.minRecoveryTimeline ?? 0))
+  const last = controlTimeline(control)
   const switches = last > 1 ? ((await dataDirectory.timelineHistory(last))?.switches ?? []) : []
   return {
     systemIdentifier: view.initialize,

@@ -2,7 +2,6 @@
 import { clusterTimeline, isPassedOver } from '../../cluster/keys/history.ts'
 import { movedOn } from '../../cluster/partner-moved-on.ts'
 import { hasLeftFirst, type OwnHistory, takeoverBy } from '../../cluster/partner-site.ts'
-import type { Timeline } from '../../cluster/wal/timeline.ts'
 import type { RewindSource, ServerHistory } from '../../ports/postgres-recovery.ts'
 import type { Finding } from '../state/partner.ts'
 
@@ -11,8 +10,6 @@ export interface OwnSite extends OwnHistory {
   readonly checkpointMs: number
   /** The highest timeline that a leader of this site has reserved. */
   readonly reserved: number
-  /** The timeline that this site has streamed from its partner before its own promotion; `null` if none is known. */
-  readonly followed: Timeline | null
   /** The system identifiers that this database had under the other major version of its last upgrade or rollback. */
   readonly otherSystems: readonly string[]
 }
@@ -48,7 +45,7 @@ export function findingOf(answer: Answer, own: OwnSite): Omit<Finding, 'address'
     // there can be no proof.
     if (own.otherSystems.includes(source.systemIdentifier ?? ''))
       return { kind: 'suspect', text: 'is a primary of this database under another major version' }
-    return hasLeftFirst(source, own, own.followed)
+    return hasLeftFirst(source, own)
       ? { kind: 'suspect', text: "is a primary of this database, on a timeline that began before this site's" }
       : { kind: 'primary', text: 'is a primary' }
   }
@@ -57,7 +54,7 @@ export function findingOf(answer: Answer, own: OwnSite): Omit<Finding, 'address'
     return sign ? { kind: 'suspect', text: `is a standby, but ${sign}` } : { kind: 'standby', text: 'is a standby' }
   }
   if (isTurnedAway(answer)) {
-    const isHarmless = history !== null && proofIn(history, own) === null && !hasLeftFirst(history, own, own.followed)
+    const isHarmless = history !== null && proofIn(history, own) === null && !hasLeftFirst(history, own)
     const text = `runs, but cannot be asked whether it is a primary: ${source.reason}`
     return { kind: isHarmless ? 'any role' : 'suspect', text }
   }
@@ -76,7 +73,7 @@ function signOfPromotion(standby: ServerHistory, own: OwnSite): string | null {
   if (fork) return `has left timeline ${fork.timeline} of this site`
   const isNumberUsed =
     standby.timeline <= clusterTimeline(own.recorded) && !isPassedOver(own.recorded, standby.timeline)
-  const isForeign = (isLater || isNumberUsed) && hasLeftFirst(standby, own, own.followed)
+  const isForeign = (isLater || isNumberUsed) && hasLeftFirst(standby, own)
   return isForeign ? "is on a timeline that began before this site's" : null
 }
 

@@ -1,7 +1,7 @@
 import { open, readdir, stat } from 'node:fs/promises'
 import { join } from 'node:path'
 import { type Lsn, lsn, maxLsn } from '../../cluster/wal/lsn.ts'
-import { type Ancestry, historyFileName, type Timeline, timeline } from '../../cluster/wal/timeline.ts'
+import { type Ancestry, controlTimeline, historyFileName, type Timeline, timeline } from '../../cluster/wal/timeline.ts'
 import { segmentStart } from '../../cluster/wal/wal-segment.ts'
 import { walFolder } from '../../pg-tools/history-files.ts'
 import type { WalSizes } from '../../pg-tools/wal-record.ts'
@@ -39,7 +39,7 @@ export async function readLocalWal(
     if (begin < knownEnd || (await isWritten(join(path, name), begin)))
       segments.push({ name, timeline: timeline(Number.parseInt(name.slice(0, 8), 16)), begin })
   }
-  const recorded = timeline(Math.max(control?.checkpointTimeline ?? 1, control?.minRecoveryTimeline ?? 1))
+  const recorded = controlTimeline(control) || timeline(1)
   const ancestryOf = async (one: Timeline): Promise<Ancestry> => ({
     timeline: one,
     history: (await dataDirectory.timelineHistory(one))?.switches ?? [],

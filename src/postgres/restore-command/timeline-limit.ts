@@ -8,7 +8,7 @@
 import { link, rename, rm } from 'node:fs/promises'
 import { join } from 'node:path'
 import { elapsedMs, type Instant, LONG_AGO } from '../../cluster/time.ts'
-import { historyFileName, type Timeline } from '../../cluster/wal/timeline.ts'
+import { controlTimeline, historyFileName, type Timeline } from '../../cluster/wal/timeline.ts'
 import { historyFiles, walFolder } from '../../pg-tools/history-files.ts'
 import type { ClusterTimelines } from '../../ports/archive-watch.ts'
 import { withBudget } from '../../ports/clock.ts'
@@ -103,7 +103,7 @@ export class TimelineLimit {
     const { clock, dataDirectory, log, server, settings } = this.#parts
     if (server.isAlive() || !(await dataDirectory.hasRecoverySignal())) return
     const backup = (await dataDirectory.hasBackupLabel()) ? await dataDirectory.controlData(signal) : null
-    this.#ofBackup = Math.max(backup?.checkpointTimeline ?? 0, backup?.minRecoveryTimeline ?? 0)
+    this.#ofBackup = controlTimeline(backup)
     this.#available = null
     const limitMs = backup ? null : settings().restoreCommandTimeoutMs || null
     await withBudget(clock, limitMs, signal, (budget) => this.#findHistory(budget.signal))

@@ -2,7 +2,7 @@ import { isStarting } from '../../cluster/instance.ts'
 import type { DivergedWal } from '../../cluster/wal/diverged-wal.ts'
 import type { Lsn } from '../../cluster/wal/lsn.ts'
 import { MISLED_REWIND, misleadsRewind } from '../../cluster/wal/misled-rewind.ts'
-import { type Ancestry, timeline as timelineOf } from '../../cluster/wal/timeline.ts'
+import { type Ancestry, controlTimeline } from '../../cluster/wal/timeline.ts'
 import type { WalDoubt } from '../../cluster/wal/wal-end.ts'
 import { walFolder } from '../../pg-tools/history-files.ts'
 import { withBudget } from '../../ports/clock.ts'
@@ -197,7 +197,7 @@ export class ServerRecovery extends UpstreamQuestions implements Recovery {
   async #ancestry(signal: AbortSignal): Promise<Ancestry> {
     const { dataDirectory } = this.#parts
     const control = await dataDirectory.controlData(signal)
-    const timeline = timelineOf(Math.max(control?.checkpointTimeline ?? 0, control?.minRecoveryTimeline ?? 0))
+    const timeline = controlTimeline(control)
     return { timeline, history: (await dataDirectory.timelineHistory(timeline))?.switches ?? [] }
   }
 
