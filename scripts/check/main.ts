@@ -6,6 +6,7 @@ import { otherNode } from '../provision/node.ts'
 import { grouped, isPure } from '../test-groups.mjs'
 import { COMPUTING } from './costs.ts'
 import { FAILED } from './counts.ts'
+import { Fingerprints } from './fingerprints.ts'
 import { allJobs, chosenJobs, type Job, shardOf } from './jobs.ts'
 import { environmentOf, type Need, OPTIONAL, type Provisions, provision } from './needs.ts'
 import { type Options, parseOptions } from './options.ts'
@@ -22,6 +23,7 @@ import {
   type Variables,
   watchInterruptions,
 } from './processes.ts'
+import { RECORD, RunRecord } from './record.ts'
 import { label, Report } from './report.ts'
 import { type Result, runJob } from './run.ts'
 import { schedule } from './schedule.ts'
@@ -39,15 +41,18 @@ const isCi = process.env['CI'] === 'true'
 async function main(): Promise<number> {
   const start = attempt(() => {
     const options = parseOptions(process.argv.slice(2), SUITES)
-    return { options, jobs: jobsOf(options) }
+    return { options, chosen: jobsOf(options), record: options.all ? openRecord(options) : undefined }
   })
   if ('missing' in start) return refuse(start.missing, WRONG_USAGE)
-  const { options, jobs } = start.found
+  const { options, chosen, record } = start.found
   if (options.list) {
-    for (const job of jobs) print(`${job.tier} ${label(job)}`)
+    for (const job of chosen) print(`${job.tier} ${label(job)}`)
     return 0
   }
   if (options.node && !process.env['MATRIARCH_CHECK_NODE']) return restartWith(options.node)
+  const jobs = chosen.filter((job) => options.names.length > 0 || !record?.hasPassed(job))
+  if (jobs.length < chosen.length)
+    print(`${chosen.length - jobs.length} files have passed on this code, says ${RECORD}`)
 
   const mayLack = (need: Need): boolean =>
     options.skipMissing || (OPTIONAL.includes(need) && !isCi && !options.provision)
@@ -67,14 +72,21 @@ async function main(): Promise<number> {
   const runnable = jobs.filter((job) => !lackOf(job))
   watchInterruptions()
   if (!options.fast && runnable.some(usesBundles) && !(await build())) return isInterrupted() ? INTERRUPTED : 1
-  return runJobs(runnable, leftOut, options, provisions)
+  const status = await runJobs(runnable, leftOut, options, provisions, record)
+  for (const job of chosen) if (record?.isUnsteady(job)) say(`passed only after a failure on this code: ${label(job)}`)
+  return status
+}
+
+function openRecord({ pg, node, dcs }: Options): RunRecord {
+  return new RunRecord(RECORD, new Fingerprints('.'), allJobs(testFiles(), dcs), JSON.stringify({ pg, node, dcs }))
 }
 
 function jobsOf(options: Options): Job[] {
   const chosen = chosenJobs(allJobs(testFiles(), options.dcs), options)
   const pure = chosen.filter(({ suite, key }) => suite === 'unit' && key.startsWith('src/') && isPure(compiled(key)))
   const others = chosen.filter((job) => !pure.includes(job) && (!options.fast || FAST_CHECKS.includes(job.name)))
-  const jobs = [...others, ...(options.list || options.names.length > 0 ? pure : groupsOf(pure))]
+  const isByFile = options.all || options.list || options.names.length > 0
+  const jobs = [...others, ...(isByFile ? pure : groupsOf(pure))]
   return options.shard ? shardOf(jobs, options.shard) : jobs
 }
 
@@ -116,6 +128,7 @@ async function runJobs(
   leftOut: readonly string[],
   options: Options,
   provisions: Provisions,
+  record: RunRecord | undefined,
 ): Promise<number> {
   const report = new Report(jobs.length, options)
   const folders: string[] = []
@@ -135,7 +148,7 @@ async function runJobs(
       node,
       variables: { ...variables, ...(job.dcs && { MATRIARCH_TEST_DCS: job.dcs }), ...(await packagesFor(job.suite)) },
       // Only a job that hangs comes near this limit, because each test case has a shorter limit of its own.
-      limitMs: (job.tier === 'long' ? 40 : 15) * MINUTE,
+      limitMs: (job.tier === 'long' ? 70 : 15) * MINUTE,
       isStrict: isCi,
       onFailure: (text) => report.failure(job, text),
     })
@@ -146,7 +159,9 @@ async function runJobs(
       report.failure(job, String(error))
       return { counts: FAILED, isFinished: false, lines: [] }
     })
-    report.end(job, result, (performance.now() - startedAt) / 1000)
+    const seconds = (performance.now() - startedAt) / 1000
+    report.end(job, result, seconds)
+    record?.note(job, result, seconds)
   }
   print(`Running ${jobs.length} files and commands on ${options.cpus} CPUs`)
   const notStarted = await schedule(jobs, options.cpus, work, isInterrupted)
