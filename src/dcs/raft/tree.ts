@@ -158,6 +158,11 @@ export class RaftTree implements Tree {
   /** @returns the version of what was written; `null`: no branch had its conditions fulfilled */
   async #transact(branches: readonly Branch[], renews: boolean, budget: Budget): Promise<Transacted> {
     if (!this.#requests) return { kind: 'unknown', reason: 'raft: not started' }
+    // The group commits the writes of a member whose own Raft log hangs, but that member can no longer read. If it went on renewing its lease, it
+    // would keep the leader lock long after it has stopped PostgreSQL.
+    const { local } = this.#backend
+    const lag = renews && local && local.index < this.#written ? await local.whenCurrent(budget) : null
+    if (lag !== null) return { kind: 'unknown', reason: lag }
     // The time is taken before the request is sent, so that this member never counts on the lease for longer than the Raft group grants it.
     const term: Lease = { sentAt: this.#deps.clock.now(), lastsMs: this.#timing.ttlMs }
     const outcome = await this.#requests.transact({ branches }, budget)
