@@ -19,10 +19,10 @@ export function parametersFor(load: Load): ConfigDocument {
   return { fsync: 'on', shared_buffers: '1GB', checkpoint_timeout: '1h', max_wal_size: '2GB' }
 }
 
-export function pgbench({ server }: Member, words: readonly string[]) {
-  const { host, port, user, password } = server
+export function pgbench({ server }: Pick<Member, 'server'>, words: readonly string[], limitMs = LIMIT_MS) {
+  const { host = '127.0.0.1', port, user, password } = server
   const env = { PGHOST: host, PGPORT: String(port), PGUSER: user, PGPASSWORD: password }
-  return promisify(execFile)(join(postgresBin(), 'pgbench'), [...words, 'postgres'], { env, timeout: LIMIT_MS })
+  return promisify(execFile)(join(postgresBin(), 'pgbench'), [...words, 'postgres'], { env, timeout: limitMs })
 }
 
 export async function fill(primary: Member, load: Load): Promise<void> {

@@ -14,9 +14,10 @@ import type { ServerAddress } from '../test/harness/sql.ts'
 export async function startRouter(
   cluster: Cluster,
   primary: Member,
-): Promise<{ readonly address: ServerAddress; readonly end: End }> {
+  host = 'application',
+): Promise<{ readonly address: ServerAddress; readonly routerPid: number; readonly end: End }> {
   const [port = 0] = await freePorts(1)
-  const [folder, user] = [join(cluster.folder, 'application'), serverUser()]
+  const [folder, user] = [join(cluster.folder, host), serverUser()]
   const write = (name: string, text: string): string => {
     asUser(user, () => writeFileSync(join(folder, name), text, { mode: 0o600 }))
     return join(folder, name)
@@ -56,5 +57,5 @@ export async function startRouter(
     end()
     throw error
   }
-  return { address: { port, user: application, password }, end }
+  return { address: { port, user: application, password }, routerPid: programs.at(-1)?.pid ?? 0, end }
 }

@@ -1,0 +1,153 @@
+/**
+ * The quick start's cluster under steady load and without faults, with backups, two routers and monitoring. Its database is larger than the
+ * memory of a host. It prints the tables of results/soak.md, and exits with 1 after a failover, a restart or a lost row.
+ * Usage, as root in the project's folder, with Node.js 24: `npm run build && node bench/soak/main.ts [minutes]`
+ */
+import { readdirSync } from 'node:fs'
+import { get } from 'node:https'
+import { loadavg } from 'node:os'
+import { type End, endAll, repeat } from '../../test/chaos/gray-faults.ts'
+import { tryMachine } from '../../test/chaos/machine.ts'
+import { backupFile, shareRepository } from '../../test/harness/backup-repository.ts'
+import { run } from '../../test/harness/ctl.ts'
+import { DrillClients } from '../../test/harness/drill-clients.ts'
+import { isArmed } from '../../test/harness/fast-failover.ts'
+import type { Member } from '../../test/harness/member.ts'
+import { CURRENT_PATRONI } from '../../test/harness/patroni.ts'
+import { processTree, resourceUse } from '../../test/harness/processes.ts'
+import { sleep } from '../../test/harness/wait.ts'
+import { Bench, HEAL_MS } from '../bench.ts'
+import { positive, say } from '../command-line.ts'
+import { DEFAULT_TIMING } from '../conditions.ts'
+import { destroyAllOnInterrupt } from '../interrupt.ts'
+import { pgbench } from '../load.ts'
+import { startRouter } from '../router.ts'
+import { limitMemory } from './memory-limit.ts'
+
+const MINUTES = positive('minutes', process.argv[2] ?? '120')
+const ROWS = 12
+const HOST_MB = 512
+/** pgbench's tables have 15 MB for each unit of scale. */
+const SCALE = 50
+const LOAD = '-n -c 4 -R 100 -b select-only@8 -b simple-update@2'
+const BACKUP = { full: '20 * * * *', incremental: '5,35,50 * * * *', test_restore: '40 * * * *', keep_full: 1 }
+const COMMAND_MS = 1_200_000
+const LOOK_MS = 250
+
+const envOf = ({ folder }: Member): Record<string, string> => ({
+  PGBACKREST_CONFIG: backupFile(folder),
+  PGBACKREST_COMPRESS_TYPE: 'lz4',
+})
+
+function ctl(member: Member, ...words: readonly string[]): ReturnType<typeof run> {
+  const options = { env: envOf(member), limitMs: COMMAND_MS }
+  return run(cluster, cluster.programs.ctl, ['-c', member.configFile, ...words], options)
+}
+
+async function mustRun(...words: readonly string[]): Promise<string> {
+  const { code, stdout, stderr } = await ctl(await bench.healthy(), ...words)
+  if (code !== 0) throw new Error(`matriarchctl ${words.join(' ')}: ${stdout}${stderr}`)
+  return stdout
+}
+
+/** Like HAProxy and Prometheus, each request opens a connection of its own. */
+function poll(path: string, everyMs: number): End {
+  const ask = ({ apiUrl, server: { ca } }: Member): void =>
+    void get(apiUrl + path, { ca, agent: false }, (answer) => answer.resume()).on(
+      'error',
+      () => (counts.unanswered += 1),
+    )
+  return repeat(everyMs, async () => cluster.members.forEach(ask))
+}
+
+function usageOf(pid: number): string {
+  const { pssKb, rssKb, anonymousKb } = resourceUse(pid)
+  const megabytes = [pssKb, rssKb, anonymousKb].map((kb) => (kb / 1024).toFixed(1))
+  return `${megabytes.join(' / ')}; ${readdirSync(`/proc/${pid}/fd`).length}`
+}
+
+async function prepare(): Promise<void> {
+  for (const member of cluster.members) member.addEnvironment(envOf(member))
+  shareRepository(cluster)
+  await bench.start()
+  for (const { name, agentPid } of cluster.members) groups.push(limitMemory(name, processTree(agentPid ?? 0), HOST_MB))
+  await pgbench(await bench.healthy(), ['-i', '-q', '-I', 'dtGvp', '-s', String(SCALE)])
+  await mustRun('backups', '--make', 'full', '--wait')
+  await bench.ready()
+}
+
+/** @returns whether the same postmaster was primary throughout, and no row was lost */
+async function soak(): Promise<boolean> {
+  const primary = await bench.healthy()
+  const [first, second] = [await startRouter(cluster, primary, 'app1'), await startRouter(cluster, primary, 'app2')]
+  ends.push(first.end, second.end)
+  const clients = await DrillClients.start(cluster, { everyMs: 250, application: first.address })
+  const postmasters = (): string => cluster.members.map((member) => member.postmasterPid()).join()
+  const [startedAt, startedWith, logFrom] = [performance.now(), postmasters(), primary.logSize()]
+  const words = [...LOAD.split(' '), '-T', String(Math.ceil(MINUTES * 60))]
+  const load = pgbench({ server: second.address }, words, MINUTES * 60_000 + HEAL_MS).catch((error: unknown) => ({
+    stdout: `FAILED: ${String(error)}`,
+  }))
+  const watchers = [
+    poll('/primary', 3000),
+    poll('/metrics', 15_000),
+    repeat(LOOK_MS, async () => (counts.unarmedMs += isArmed(primary) ? 0 : LOOK_MS)),
+    repeat(60_000, async () => {
+      const { code, stdout } = await ctl(primary, 'status')
+      if (code !== 0) warnings.push(`minute ${Math.floor((performance.now() - startedAt) / 60_000)}:\n${stdout}`)
+    }),
+  ]
+  ends.push(...watchers)
+  const agents = [primary, ...cluster.members.filter((member) => member !== primary)]
+  const pids = [...agents.map(({ agentPid }) => agentPid ?? 0), first.routerPid]
+  say('| Minute | Leader | Standby 1 | Standby 2 | Router | Load average |\n|---|---|---|---|---|---|')
+  for (let row = 0; row <= ROWS; row++) {
+    const minute = (row * MINUTES) / ROWS
+    await sleep(Math.max(0, startedAt + minute * 60_000 - performance.now()))
+    say(`| ${[Math.round(minute), ...pids.map(usageOf), loadavg()[0]?.toFixed(1)].join(' | ')} |`)
+  }
+  await endAll(...watchers)()
+  const { acknowledged, lost, twoWriters } = await clients.findings(startedAt)
+  const isSame = (await bench.healthy()) === primary && postmasters() === startedWith
+  const { stdout: report } = await load
+  say(`\nFailover or restart: ${isSame ? 'none' : 'YES'}. Times with two writers: ${twoWriters.length}.`)
+  say(`${acknowledged} rows acknowledged, ${lost} lost; the longest gap was ${clients.outageMs(startedAt)} ms.`)
+  say(`Unarmed for ${counts.unarmedMs / 1000} s. ${counts.unanswered} requests of the monitoring failed.`)
+  say(`\n${report}\n${await mustRun('backups')}\nstatus warned ${warnings.length} times.\n${warnings.join('\n')}`)
+  say(`The leader's warnings:\n${(primary.logSince(logFrom).match(/.*(WARNING|ERROR): .*/g) ?? []).join('\n')}`)
+  return isSame && lost === 0 && twoWriters.length === 0 && !report.startsWith('FAILED')
+}
+
+const counts = { unarmedMs: 0, unanswered: 0 }
+const warnings: string[] = []
+const [ends, groups]: [End[], (() => Promise<unknown>)[]] = [[], []]
+const bench = await Bench.create(
+  {
+    agent: 'matriarch',
+    conditions: { load: 'idle', busySeconds: 0, dcs: null, timing: DEFAULT_TIMING, settings: { backup: BACKUP } },
+    members: 3,
+    patroniVersion: CURRENT_PATRONI,
+    withRouter: false,
+    showsLogs: false,
+    restMs: 0,
+    everyMs: 0,
+  },
+  { ...(await tryMachine()), disk: 'a disk in memory would never be read' },
+  'S',
+)
+const { cluster } = bench
+const close = async (): Promise<void> => {
+  await endAll(...ends.splice(0))()
+  await bench.close()
+  for (const remove of groups.splice(0)) await remove()
+}
+destroyAllOnInterrupt(() => [cluster.folder], cluster.ended, close)
+try {
+  await prepare()
+  process.exitCode = (await soak()) ? 0 : 1
+} catch (error) {
+  say(cluster.logTails(30))
+  throw error
+} finally {
+  await close()
+}
