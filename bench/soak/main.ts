@@ -15,8 +15,9 @@ import { isArmed } from '../../test/harness/fast-failover.ts'
 import type { Member } from '../../test/harness/member.ts'
 import { CURRENT_PATRONI } from '../../test/harness/patroni.ts'
 import { processTree, resourceUse } from '../../test/harness/processes.ts'
-import { sleep } from '../../test/harness/wait.ts'
-import { Bench, HEAL_MS } from '../bench.ts'
+import { query } from '../../test/harness/sql.ts'
+import { sleep, until } from '../../test/harness/wait.ts'
+import { Bench, dynamicConfigOf, HEAL_MS } from '../bench.ts'
 import { positive, say } from '../command-line.ts'
 import { DEFAULT_TIMING } from '../conditions.ts'
 import { destroyAllOnInterrupt } from '../interrupt.ts'
@@ -67,10 +68,18 @@ function usageOf(pid: number): string {
 }
 
 async function prepare(): Promise<void> {
-  for (const member of cluster.members) member.addEnvironment(envOf(member))
+  for (const member of cluster.members) {
+    member.addEnvironment(envOf(member))
+    for (const { postgresql } of [member.config, dynamicConfigOf(member)])
+      Object.assign((postgresql as { readonly parameters: object }).parameters, { max_wal_size: '1GB' })
+  }
   shareRepository(cluster)
-  await bench.start()
-  for (const { name, agentPid } of cluster.members) groups.push(limitMemory(name, processTree(agentPid ?? 0), HOST_MB))
+  // An agent gets its limit before it starts PostgreSQL.
+  const limited = cluster.members.map(async (member) => {
+    const pid = await until(`the agent of ${member.name} runs`, HEAL_MS, () => member.agentPid ?? false)
+    groups.push(limitMemory(member.name, processTree(pid), HOST_MB))
+  })
+  await Promise.all([bench.start(), ...limited])
   await pgbench(await bench.healthy(), ['-i', '-q', '-I', 'dtGvp', '-s', String(SCALE)])
   await mustRun('backups', '--make', 'full', '--wait')
   await bench.ready()
@@ -81,6 +90,8 @@ async function soak(): Promise<boolean> {
   const primary = await bench.healthy()
   const [first, second] = [await startRouter(cluster, primary, 'app1'), await startRouter(cluster, primary, 'app2')]
   ends.push(first.end, second.end)
+  for (const { address } of [first, second])
+    await until('a router has a route', HEAL_MS, () => query(address, 'SELECT 1'))
   const clients = await DrillClients.start(cluster, { everyMs: 250, application: first.address })
   const postmasters = (): string => cluster.members.map((member) => member.postmasterPid()).join()
   const [startedAt, startedWith, logFrom] = [performance.now(), postmasters(), primary.logSize()]

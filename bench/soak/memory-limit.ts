@@ -6,7 +6,8 @@ const CONTROLLER = '/sys/fs/cgroup/memory'
 const EMPTY_MS = 30_000
 
 /**
- * Limits the memory of these processes and their future children, including the page cache that they fill.
+ * Limits the memory of these processes and their future children, including the page cache that they fill. Memory that they have
+ * already does not count.
  * @returns a function that removes the control group, once its processes have ended
  */
 export function limitMemory(name: string, pids: readonly number[], megabytes: number): () => Promise<unknown> {
@@ -15,8 +16,6 @@ export function limitMemory(name: string, pids: readonly number[], megabytes: nu
   const group = join(CONTROLLER, own, `matriarch-${process.pid}-${name}`)
   mkdirSync(group)
   writeFileSync(join(group, 'memory.limit_in_bytes'), `${megabytes}M`)
-  // Without this, the memory that a process already has would stay on the account of its former group.
-  writeFileSync(join(group, 'memory.move_charge_at_immigrate'), '3')
   for (const pid of pids) writeFileSync(join(group, 'cgroup.procs'), String(pid))
   return () => until('the control group is empty', EMPTY_MS, () => (rmdirSync(group), true))
 }
