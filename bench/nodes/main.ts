@@ -23,7 +23,8 @@ Needs root and cgroup v1: docs/development/nodes.md.
       --only A,B      default: power-loss,dead-kubelet,drain; all: ${FAULT_NAMES.join(', ')}
       --faults N      instead, a seeded mix of N faults of all kinds
       --seed TEXT     default: 1
-      --takeover      instead, upgrade the operator and then the image of a cluster of commit ${PREVIOUS_RELEASE}
+      --takeover      instead, upgrade the operator and then the image of a cluster of a release, and roll both back
+      --from COMMIT   that release; default: ${PREVIOUS_RELEASE}
       --mode MODE     ${MODES.join(', ')}; default: synchronous
       --grace S       a silent node is NotReady after S seconds, at least 20; default: Kubernetes' 50
       --out FILE      gets one line for each event; default: bench/results/node-faults.jsonl
@@ -37,6 +38,7 @@ const OPTIONS = {
   faults: { type: 'string' },
   seed: { type: 'string', default: '1' },
   takeover: { type: 'boolean', default: false },
+  from: { type: 'string', default: PREVIOUS_RELEASE },
   mode: { type: 'string', default: 'synchronous' },
   grace: { type: 'string' },
   out: { type: 'string', default: 'bench/results/node-faults.jsonl' },
@@ -45,6 +47,7 @@ const OPTIONS = {
 
 interface Run {
   readonly plan: readonly PlannedFault[] | 'takeover'
+  readonly release: string
   readonly mode: Mode
   readonly grace: number | undefined
   readonly out: string
@@ -64,13 +67,13 @@ async function main(): Promise<number> {
     say(USAGE)
     return 0
   }
-  const folder = await enclose(run.plan === 'takeover' ? PREVIOUS_RELEASE : undefined)
+  const folder = await enclose(run.plan === 'takeover' ? run.release : undefined)
   const record = recorder(run)
   say(`starting the lab; its logs are in ${LOGS}`)
   const lab = await startLab(folder, run.grace)
   const outcomes =
     run.plan === 'takeover'
-      ? await measureTakeover(lab, folder, run.mode, record)
+      ? await measureTakeover(lab, folder, run, record)
       : await measureFaults(lab, run.plan, run.mode, record)
   return outcomes.every((one) => one !== null && one.lost === 0 && one.byDeposedPrimary === 0) ? 0 : 1
 }
@@ -92,6 +95,7 @@ function parseRun(): Run | null {
       : planMix(values.seed, whole('--faults', values.faults))
   return {
     plan: values.takeover ? 'takeover' : faults,
+    release: values.from,
     mode: oneOf('--mode', values.mode, MODES),
     // A kubelet renews its Lease every 10 s.
     grace: values.grace === undefined ? undefined : whole('--grace', values.grace, 20),
@@ -161,12 +165,17 @@ async function measureFault(
   return { ...(await scene.outcome(since)), seconds: Math.round((performance.now() - since) / 1000) }
 }
 
-async function measureTakeover(lab: Lab, folder: string, mode: Mode, record: Recorder): Promise<readonly Outcome[]> {
+async function measureTakeover(
+  lab: Lab,
+  folder: string,
+  { mode, release }: Run,
+  record: Recorder,
+): Promise<readonly Outcome[]> {
   const outcomes: Outcome[] = []
-  for await (const step of takeOver(lab, folder, mode)) {
+  for await (const step of takeOver(lab, folder, mode, release)) {
     const { service, pooler } = step
     record(step)
-    say(`new ${step.step}: ${service.errors} client errors through the Service, ${pooler.errors} through the pooler`)
+    say(`${step.step}: ${service.errors} client errors through the Service, ${pooler.errors} through the pooler`)
     outcomes.push(service, pooler)
   }
   return outcomes

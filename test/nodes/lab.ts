@@ -50,12 +50,12 @@ export async function installChart(checkout = '.', image = imageOf()): Promise<v
   await runFromManual(checkout, /^helm install .*--create-namespace/, image)
 }
 
-/** Runs the first block of commands in `docs/operator.md` that matches, with this image in the place of the reader's. */
+/** Runs the first block of commands in `docs/operator.md` that matches, with this image in the place of the reader's. A rollback returns to the installation. */
 export async function runFromManual(checkout: string, block: RegExp, image: string): Promise<void> {
   const page = readFileSync(join(checkout, 'docs/operator.md'), 'utf8')
   const script = page.split(/^```.*\n/m).find((text, i) => i % 2 === 1 && block.test(text))
   if (script === undefined) throw new Error(`docs/operator.md has no commands that match ${block}`)
-  await sh(checkout, script.replace(/(YOUR|NEW)-IMAGE/g, image))
+  await sh(checkout, script.replace(/(YOUR|NEW|OLD)-IMAGE/g, image).replace('REVISION', '1'))
 }
 
 const STORAGE_CLASS = {

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { join } from 'node:path'
 import { test } from 'node:test'
-import { buildRelease, lacksCommit } from '../harness/checkouts.ts'
+import { buildRelease, lacksCommit, RELEASE_5_2, RELEASE_5_3 } from '../harness/checkouts.ts'
 import { Cluster } from '../harness/cluster.ts'
 import { run } from '../harness/ctl.ts'
 import type { Member } from '../harness/member.ts'
@@ -74,7 +74,7 @@ async function switchOver(cluster: Cluster, ctl: string, candidate: Member): Pro
   assert.equal((await settled(cluster)).name, candidate.name)
 }
 
-async function upgradeMemberByMember(cluster: Cluster, commit: string): Promise<void> {
+async function upgradeMemberByMember(cluster: Cluster, commit: string, rollsBack: boolean): Promise<void> {
   const release = join(cluster.folder, 'release')
   await buildRelease(commit, release)
   const [oldCtl, newCtl] = [join(release, 'bin/matriarchctl'), cluster.programs.ctl]
@@ -92,11 +92,11 @@ async function upgradeMemberByMember(cluster: Cluster, commit: string): Promise<
   const released = [...(await sample())].filter((one) => early.has(one))
 
   /** Replaces the agent as a package upgrade does, while PostgreSQL keeps running. */
-  const upgrade = async (member: Member): Promise<void> => {
+  const upgrade = async (member: Member, agent = cluster.programs.agent): Promise<void> => {
     const postmaster = member.postmasterPid()
     member.signalAgent('SIGKILL')
     await member.agentEnd()
-    member.useAgent([cluster.programs.agent, '{cfg}'])
+    member.useAgent([agent, '{cfg}'])
     await member.start()
     // Until its first cycle a new agent reports no WAL position, and a switchover to its member is refused.
     if ((await settled(cluster)) !== member)
@@ -130,11 +130,25 @@ async function upgradeMemberByMember(cluster: Cluster, commit: string): Promise<
       return true
     })
   }
+  if (rollsBack) {
+    const again = await Writer.start(cluster)
+    try {
+      for (const member of [first, third, second]) await upgrade(member, join(release, 'bin/matriarch'))
+      await switchOver(cluster, oldCtl, first)
+    } finally {
+      await again.stop()
+    }
+    assertNothingLost(await again.account())
+    assert.deepEqual(await stored(), storedBefore)
+    assert.match(await command(cluster, oldCtl, 'why', '--since', '1h'), new RegExp(`${third.name} to ${second.name}`))
+  }
   assertNoBug(cluster)
 }
 
 export function testRollingUpgrade(commit: string): void {
-  test(`a Raft cluster of release ${commit} is upgraded under writes, and keeps its data and its interface`, {
+  const rollsBack = [RELEASE_5_2, RELEASE_5_3].includes(commit)
+  const what = rollsBack ? 'upgraded and rolled back' : 'upgraded'
+  test(`a Raft cluster of release ${commit} is ${what} under writes, and keeps its data and its interface`, {
     skip: lacksCommit(commit),
   }, async (t) => {
     const cluster = await Cluster.create({
@@ -146,7 +160,7 @@ export function testRollingUpgrade(commit: string): void {
       purpose: 'release',
     })
     t.after(() => cluster.destroy())
-    await upgradeMemberByMember(cluster, commit).catch((error: unknown) => {
+    await upgradeMemberByMember(cluster, commit, rollsBack).catch((error: unknown) => {
       throw withLogs(error, cluster)
     })
   })
