@@ -2,7 +2,7 @@
 // imports, and the data files beside those.
 import { execFileSync } from 'node:child_process'
 import { createHash } from 'node:crypto'
-import { existsSync, readFileSync } from 'node:fs'
+import { readFileSync, statSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 
 const PRODUCT = [
@@ -62,7 +62,8 @@ export class Fingerprints {
 
   #files(paths: readonly string[]): string[] {
     const listed = this.#git('ls-files', '-z', '--cached', '--others', '--exclude-standard', '--', ...paths)
-    return listed.split('\0').filter((file) => file !== '' && existsSync(join(this.#root, file)))
+    // The list also has deleted files, and links to folders.
+    return listed.split('\0').filter((file) => statSync(join(this.#root, file), { throwIfNoEntry: false })?.isFile())
   }
 
   #hash(files: readonly string[], salt: string): string {
