@@ -250,6 +250,8 @@ function mountPointOf(memberFolder: string): string {
 function dynamicConfig(mode: Mode, timing: Timing): ConfigDocument {
   return {
     ...(mode === 'async' ? {} : { synchronous_mode: mode === 'quorum' ? 'quorum' : true }),
+    // The run has no operator. A member that was rewound from a newly copied primary lacks the WAL since the fork, and needs a new copy.
+    rebuild_replicas: true,
     postgresql: {
       use_pg_rewind: true,
       parameters: {
