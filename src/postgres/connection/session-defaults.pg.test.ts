@@ -138,7 +138,7 @@ test('crash recovery in single-user mode works under unusual session defaults', 
   if (dataDirectoryVersion(primary.dataDir) >= 170000) await primary.configure('transaction_timeout = 1\n')
   await primary.configure('local_preload_libraries = absent\nsession_preload_libraries = absent\n')
   const agent = agentOf(t, primary)
-  assert.equal(await singleUserRecovery(agent, never), 'done', agent.log.lines.join('\n'))
+  assert.equal(await singleUserRecovery(agent, {}, never), 'done', agent.log.lines.join('\n'))
 })
 
 test("the agent's sessions work on a server with ordinary defaults", async (t) => {

@@ -490,7 +490,7 @@ test('crash recovery in single-user mode leaves a crashed server cleanly shut do
   signalProcess(pidOf(crashed), 'SIGKILL')
   await until(() => !crashed.postgres.isAlive(), 20_000, 'it ended')
   assert.equal((await crashed.dataDirectory.controlData(never))?.clusterState, 'in production')
-  assert.equal(await singleUserRecovery(crashed, never), 'done')
+  assert.equal(await singleUserRecovery(crashed, {}, never), 'done')
   assert.equal((await crashed.dataDirectory.controlData(never))?.clusterState, 'shut down')
 })
 

@@ -167,9 +167,8 @@ function serverCommand(
   { options }: LaunchPlan,
 ): Pick<PlannedLaunch, 'argv' | 'env'> {
   const { dataDir, configDir, configBaseName } = config().postgresql
-  const foreign = server.foreignPid()
   const argv = ['-D', dataDir, `--config-file=${join(configDir, `${configBaseName}.conf`)}`, ...options]
-  return { argv, env: { [MEMBER_VARIABLE]: '1', ...(foreign === null ? {} : { PG_GRANDPARENT_PID: String(foreign) }) } }
+  return { argv, env: { [MEMBER_VARIABLE]: '1', ...server.ignoringForeignPid() } }
 }
 
 /** @returns `true`: it is launched; `false`: the start was cancelled or forbidden; else why it failed */

@@ -169,13 +169,13 @@ export class WatchedServer extends ServerStatus implements LocalServer {
   }
 
   /**
-   * The PID in `postmaster.pid` if it exists but is not this member's living postmaster. It then belongs to a zombie, or to a process that
-   * has reused the number. PostgreSQL would take either for a running server.
+   * The environment with which `postgres` ignores the PID in `postmaster.pid`, if that exists but is not this member's living postmaster. It then
+   * belongs to a zombie, or to a process that has reused the number. PostgreSQL would take either for a running server.
    */
-  foreignPid(): number | null {
+  ignoringForeignPid(): Readonly<Record<string, string>> {
     const file = this.#readFile()
     const pid = file && Math.abs(file.pid)
-    return pid !== null && processStat(pid) !== null && this.#find() === null ? pid : null
+    return pid !== null && processStat(pid) !== null && this.#find() === null ? { PG_GRANDPARENT_PID: String(pid) } : {}
   }
 
   /** What the running postmaster has written about itself. */

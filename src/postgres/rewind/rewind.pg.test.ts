@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict'
-import { chmod, mkdir, mkdtemp, rm, writeFile } from 'node:fs/promises'
+import { spawn } from 'node:child_process'
+import { chmod, mkdir, mkdtemp, readFile, rm, writeFile } from 'node:fs/promises'
 import { join, relative } from 'node:path'
 import { after, before, test } from 'node:test'
 import type { TestMember } from '../../../test/support/member.ts'
@@ -115,6 +116,24 @@ test('a crash recovery recycles no segment, and leaves the archive_status files 
   await old.lifecycle.stop({ mode: 'immediate', checkpoint: false, limitMs: null }, never)
   assert.equal(await old.recovery.recoverAlone(never), 'done', old.log.lines.join('\n'))
   assert.deepEqual([await exists(segment), await exists(mark)], [true, true])
+})
+
+test('a crash recovery runs although a backend has outlived the postmaster, or another process has its PID as after a reboot', async (t) => {
+  const old = await herd.primary('node-1')
+  const lockFile = join(old.dataDir, 'postmaster.pid')
+  const lock = await readFile(lockFile, 'utf8')
+  const backend = Number(await old.ask(`SELECT pid FROM pg_stat_activity WHERE backend_type = 'checkpointer'`))
+  const postmaster = Number.parseInt(lock, 10)
+  process.kill(backend, 'SIGSTOP')
+  t.after(() => void (processStat(backend) && process.kill(backend, 'SIGKILL')))
+  process.kill(postmaster, 'SIGKILL')
+  await until(async () => !old.postgres.isAlive(), 'the postmaster has ended')
+  assert.equal(await old.recovery.recoverAlone(never), 'done', old.log.lines.join('\n'))
+
+  const other = spawn('sleep', ['600'], { stdio: 'ignore' })
+  t.after(() => other.kill('SIGKILL'))
+  await writeFile(lockFile, lock.replace(/^\d+/, String(other.pid)))
+  assert.equal(await old.recovery.recoverAlone(never), 'done', old.log.lines.join('\n'))
 })
 
 test('pg_rewind does not copy a file that the agent of its source is fetching from the archive', async () => {

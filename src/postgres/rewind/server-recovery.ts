@@ -283,7 +283,8 @@ export class ServerRecovery extends UpstreamQuestions implements Recovery {
       if (await this.#parts.note().read()) throw new Error('pg_rewind was cut off while it was changing the data')
       await this.#parts.files.removeRecoverySettings()
       await removeEmptyLockFiles(this.#parts, null)
-      return await singleUserRecovery(this.#parts, signal)
+      await this.#parts.server.endOrphans()
+      return await singleUserRecovery(this.#parts, this.#parts.server.ignoringForeignPid(), signal)
     } catch (error) {
       const text = `the crash recovery of PostgreSQL cannot begin: ${errorText(error)}`
       if (this.#parts.problems.report('cannot_start', text)) this.#parts.log.error(text)

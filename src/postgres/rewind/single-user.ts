@@ -46,6 +46,7 @@ export function singleUserArguments({ dataDir, major, lastStart, configFile }: C
 /** Replays the WAL where no client can connect. At the end of its empty input, PostgreSQL writes the shutdown checkpoint that pg_rewind requires. */
 export async function singleUserRecovery(
   { commands, config, log, problems }: Pick<Context, 'commands' | 'config' | 'log' | 'problems'>,
+  env: Readonly<Record<string, string>>,
   signal: AbortSignal,
 ): Promise<'done' | 'failed'> {
   const { dataDir } = config().postgresql
@@ -56,7 +57,7 @@ export async function singleUserRecovery(
     // Until the first start `config_dir` may be empty.
     configFile: (await exists(mainFilePath(config()))) ? mainFilePath(config()) : null,
   })
-  const { code, failure, stderr } = await commands.tool('postgres', args, { signal })
+  const { code, failure, stderr } = await commands.tool('postgres', args, { env, signal })
   if (code === 0) return 'done'
   log.error(`Crash recovery in single-user mode failed (${failure ?? `exit code ${code}`}): ${stderr.trim()}`)
   const fatal = fatalLine(stderr)
