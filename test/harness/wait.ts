@@ -3,6 +3,15 @@ import { setTimeout as sleep } from 'node:timers/promises'
 
 /** The polling interval. The processes under test send no event when a condition comes true. */
 const LOOK_EVERY_MS = 30
+const PAUSE_MAX_MS = 500
+
+/**
+ * A probe that logs in at several servers would take most of a CPU from the cluster that it waits for. So a slow probe is followed by a longer
+ * pause, which delays the end of a wait by a tenth at most.
+ */
+function pauseMs(probeMs: number, waitedMs: number): number {
+  return Math.max(LOOK_EVERY_MS, Math.min(3 * probeMs, waitedMs / 10, PAUSE_MAX_MS))
+}
 
 const cancellation = new AsyncLocalStorage<AbortSignal>()
 
@@ -21,11 +30,12 @@ export async function until<T>(
   limitMs: number,
   probe: () => Promise<T | null | undefined | false> | T | null | undefined | false,
 ): Promise<T> {
-  const end = performance.now() + limitMs
+  const startedAt = performance.now()
   let last: unknown
   for (;;) {
     const signal = cancellation.getStore()
     if (signal?.aborted) throw new Error(`${String(signal.reason)}, while it waited until ${what}`)
+    const askedAt = performance.now()
     try {
       const answer = await probe()
       if (answer !== null && answer !== undefined && answer !== false) return answer
@@ -33,12 +43,13 @@ export async function until<T>(
     } catch (error) {
       last = error
     }
-    if (performance.now() > end) {
+    const now = performance.now()
+    if (now - startedAt > limitMs) {
       throw new Error(
         `not within ${limitMs / 1000} s: ${what} (last: ${last instanceof Error ? last.message : String(last)})`,
       )
     }
-    await sleep(LOOK_EVERY_MS)
+    await sleep(pauseMs(now - askedAt, now - startedAt))
   }
 }
 
