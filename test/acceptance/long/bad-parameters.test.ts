@@ -27,6 +27,8 @@ const CHANGES: readonly (readonly [Change, RegExp])[] = [
 ]
 
 let cluster: Cluster
+/** The parameters with which the cluster was created. On PostgreSQL 19 they include `max_locks_per_transaction`. */
+let original: Change
 const told = (title: string, tell: () => Promise<void>): void => story(title, () => cluster, tell)
 
 before(async () => {
@@ -40,6 +42,7 @@ before(async () => {
     dcs: { synchronous_mode: true, postgresql: { parameters: { shared_buffers: '16MB' } } },
   })
   await cluster.bootstrap(LIMIT_MS)
+  original = JSON.parse((await cluster.member('n1').rest('GET', '/config'))?.text ?? '').postgresql.parameters
 })
 
 after(() => cluster?.destroy())
@@ -61,7 +64,7 @@ async function configure(parameters: Change, isPending: boolean): Promise<void> 
 
 async function undo(change: Change): Promise<void> {
   const unset = Object.fromEntries(Object.keys(change).map((name) => [name, null]))
-  await configure({ ...unset, shared_buffers: '16MB' }, false)
+  await configure({ ...unset, ...original }, false)
   for (const member of cluster.members)
     await until(`${member.name} has no problem`, LIMIT_MS, async () => (await problems(member)) === '[]')
 }
