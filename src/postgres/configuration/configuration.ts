@@ -289,7 +289,7 @@ export class Configuration implements ServerConfiguration {
     const known = files.pendingRestart
     this.#askedFor = loadedAt
     files.pendingRestart = { ...files.raised, ...asked }
-    this.#tellForeign(known)
+    this.#tellOtherPending(known)
     const isBehind = files.trust === 'accepted only'
     files.trust = 'all'
     if (isBehind) await this.apply({ force: true }, signal)
@@ -365,7 +365,7 @@ export class Configuration implements ServerConfiguration {
     files.raised = {}
     this.#askedFor = await configurationLoadedAt(sql, signal)
     files.pendingRestart = (await this.#askPendingRestart(signal)) ?? expected
-    this.#tellForeign(expected)
+    this.#tellOtherPending(expected)
     await this.#refusals.check(signal)
   }
 
@@ -373,11 +373,11 @@ export class Configuration implements ServerConfiguration {
     return askPendingRestart(this.#parts.sql, this.#files.config(), this.#files.written, this.#parts.commands, signal)
   }
 
-  #tellForeign(expected: PendingRestart): void {
-    const foreign = Object.keys(this.#files.pendingRestart).filter((name) => !(name in expected))
-    if (foreign.length > 0)
+  #tellOtherPending(expected: PendingRestart): void {
+    const others = Object.keys(this.#files.pendingRestart).filter((name) => !(name in expected))
+    if (others.length > 0)
       this.#parts.log.info(
-        `A restart is pending for ${foreign.join(', ')}, because of a change outside the agent's configuration, ` +
+        `A restart is pending for ${others.join(', ')}, because of an earlier change, or of one outside the agent's configuration, ` +
           'such as ALTER SYSTEM',
       )
   }
