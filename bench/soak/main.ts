@@ -105,7 +105,7 @@ async function soak(): Promise<boolean> {
     repeat(LOOK_MS, async () => (counts.unarmedMs += isArmed(primary) ? 0 : LOOK_MS)),
     repeat(60_000, async () => {
       const { code, stdout } = await ctl(primary, 'status')
-      if (code !== 0) warnings.push(`minute ${Math.floor((performance.now() - startedAt) / 60_000)}:\n${stdout}`)
+      if (code !== 0) warnings.push(stdout.match(/^ ! .*/gm) ?? [stdout])
     }),
   ]
   ends.push(...watchers)
@@ -121,16 +121,18 @@ async function soak(): Promise<boolean> {
   const { acknowledged, lost, twoWriters } = await clients.findings(startedAt)
   const isSame = (await bench.healthy()) === primary && postmasters() === startedWith
   const { stdout: report } = await load
+  const kinds = [...new Set(warnings.flat().map((line) => line.replace(/\d+/g, 'N')))]
   say(`\nFailover or restart: ${isSame ? 'none' : 'YES'}. Times with two writers: ${twoWriters.length}.`)
   say(`${acknowledged} rows acknowledged, ${lost} lost; the longest gap was ${clients.outageMs(startedAt)} ms.`)
   say(`Unarmed for ${counts.unarmedMs / 1000} s. ${counts.unanswered} requests of the monitoring failed.`)
-  say(`\n${report}\n${await mustRun('backups')}\nstatus warned ${warnings.length} times.\n${warnings.join('\n')}`)
+  say(`\n${report}\n${await mustRun('backups')}\nstatus warned ${warnings.length} times.\n${kinds.join('\n')}`)
   say(`The leader's warnings:\n${(primary.logSince(logFrom).match(/.*(WARNING|ERROR): .*/g) ?? []).join('\n')}`)
   return isSame && lost === 0 && twoWriters.length === 0 && !report.startsWith('FAILED')
 }
 
 const counts = { unarmedMs: 0, unanswered: 0 }
-const warnings: string[] = []
+/** The first lines of the items of each `status` that has warned. */
+const warnings: (readonly string[])[] = []
 const [ends, groups]: [End[], (() => Promise<unknown>)[]] = [[], []]
 const bench = await Bench.create(
   {
