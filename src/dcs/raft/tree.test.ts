@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { ManualClock } from '../../api/testing/clocks.ts'
+import { ManualClock } from '../../../test/support/manual-clock.ts'
 import type { Command } from '../../raft/kv/command.ts'
 import type { StoreDeps, StoreIdentity } from '../tree/store.ts'
 import type { Backend } from './backend.ts'
