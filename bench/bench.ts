@@ -199,14 +199,17 @@ async function adapt(
   const { config } = member
   Object.assign(dynamicConfigOf(member), settings)
   // The lab keeps dynamic shared memory in the data directory, where a hung disk would stop every query. PostgreSQL's default does not.
-  const all = { ...parameters, min_dynamic_shared_memory: '16MB' }
-  // Both places are set: some parameters take effect only in the dynamic configuration, and the lab's local values would override others.
-  for (const { postgresql } of [config, dynamicConfigOf(member)])
-    Object.assign((postgresql as { readonly parameters: object }).parameters, all)
+  setParameters(member, { ...parameters, min_dynamic_shared_memory: '16MB' })
   if (store instanceof RaftGroup) return store.connectTo(config)
   delete config['raft']
   Object.assign(config, await store.sectionFor(member.folder))
   asUser(serverUser(), () => mkdirSync(stateDirOf(member.dataDir), { recursive: true }))
+}
+
+/** Both places are set: some parameters take effect only in the dynamic configuration, and the lab's local values would override others. */
+export function setParameters(member: Member, parameters: ConfigDocument): void {
+  for (const { postgresql } of [member.config, dynamicConfigOf(member)])
+    Object.assign((postgresql as { readonly parameters: object }).parameters, parameters)
 }
 
 /** The dynamic configuration with which the member would bootstrap a cluster. */

@@ -17,7 +17,7 @@ import { CURRENT_PATRONI } from '../../test/harness/patroni.ts'
 import { processTree, resourceUse } from '../../test/harness/processes.ts'
 import { query } from '../../test/harness/sql.ts'
 import { sleep, until } from '../../test/harness/wait.ts'
-import { Bench, dynamicConfigOf, HEAL_MS } from '../bench.ts'
+import { Bench, HEAL_MS, setParameters } from '../bench.ts'
 import { positive, say } from '../command-line.ts'
 import { DEFAULT_TIMING } from '../conditions.ts'
 import { destroyAllOnInterrupt } from '../interrupt.ts'
@@ -70,8 +70,7 @@ function usageOf(pid: number): string {
 async function prepare(): Promise<void> {
   for (const member of cluster.members) {
     member.addEnvironment(envOf(member))
-    for (const { postgresql } of [member.config, dynamicConfigOf(member)])
-      Object.assign((postgresql as { readonly parameters: object }).parameters, { max_wal_size: '1GB' })
+    setParameters(member, { max_wal_size: '1GB' })
   }
   shareRepository(cluster)
   // An agent gets its limit before it starts PostgreSQL.

@@ -41,15 +41,18 @@ const isCi = process.env['CI'] === 'true'
 async function main(): Promise<number> {
   const start = attempt(() => {
     const options = parseOptions(process.argv.slice(2), SUITES)
-    return { options, chosen: jobsOf(options), record: options.all ? openRecord(options) : undefined }
+    return { options, chosen: jobsOf(options) }
   })
   if ('missing' in start) return refuse(start.missing, WRONG_USAGE)
-  const { options, chosen, record } = start.found
+  const { options, chosen } = start.found
   if (options.list) {
     for (const job of chosen) print(`${job.tier} ${label(job)}`)
     return 0
   }
   if (options.node && !process.env['MATRIARCH_CHECK_NODE']) return restartWith(options.node)
+  const opened = attempt(() => (options.all ? openRecord(options) : undefined))
+  if ('missing' in opened) return refuse(opened.missing, WRONG_USAGE)
+  const record = opened.found
   const jobs = chosen.filter((job) => options.names.length > 0 || !record?.hasPassed(job))
   if (jobs.length < chosen.length)
     print(`${chosen.length - jobs.length} files have passed on this code, says ${RECORD}`)

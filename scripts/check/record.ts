@@ -4,6 +4,7 @@
 import { existsSync, readFileSync, renameSync, writeFileSync } from 'node:fs'
 import type { Fingerprints } from './fingerprints.ts'
 import type { Job } from './jobs.ts'
+import { label } from './report.ts'
 import type { Result } from './run.ts'
 
 export const RECORD = 'bench/results/check-all.tsv'
@@ -30,9 +31,9 @@ export class RunRecord {
     this.#code = code
     // The suite `static` also checks the documents, and a command has no file to take a fingerprint of. So both always run.
     const files = jobs.filter(({ suite, name }) => suite !== 'static' && name.endsWith('.test.ts'))
-    this.#tests = new Map(files.map((job) => [keyOf(job), code.ofTest(job.name, variant)]))
+    this.#tests = new Map(files.map((job) => [label(job), code.ofTest(job.name, variant)]))
     for (const row of existsSync(path) ? parseRows(path) : []) {
-      const key = keyOf({ suite: row.suite, name: row.file })
+      const key = label({ suite: row.suite, name: row.file })
       if (this.#tests.has(key)) this.#rows.set(key, row)
     }
   }
@@ -43,14 +44,14 @@ export class RunRecord {
 
   /** Saves the result at once. A file that was interrupted before it failed keeps its earlier row. */
   note(job: Entry, { counts, isFinished }: Pick<Result, 'counts' | 'isFinished'>, seconds: number): void {
-    const test = this.#tests.get(keyOf(job))
+    const test = this.#tests.get(label(job))
     if (test === undefined || (!isFinished && counts.failed === 0)) return
     const outcome = counts.failed > 0 ? 'failed' : counts.skipped > 0 ? 'skipped' : 'passed'
     const failures = Number(this.#current(job)?.failures ?? 0) + (outcome === 'failed' ? 1 : 0)
     const { product, commit } = this.#code
     const figures = { failures: String(failures), seconds: seconds.toFixed(0) }
     const { suite, tier, name: file } = job
-    this.#rows.set(keyOf(job), { suite, tier, file, outcome, ...figures, commit, product, test })
+    this.#rows.set(label(job), { suite, tier, file, outcome, ...figures, commit, product, test })
     const lines = [...this.#rows.values()].map((row) => COLUMNS.map((column) => row[column]).join('\t')).sort()
     writeFileSync(`${this.#path}.new`, `${[COLUMNS.join('\t'), ...lines].join('\n')}\n`)
     renameSync(`${this.#path}.new`, this.#path)
@@ -62,12 +63,10 @@ export class RunRecord {
   }
 
   #current(job: Entry): Row | undefined {
-    const row = this.#rows.get(keyOf(job))
-    return row?.product === this.#code.product && row.test === this.#tests.get(keyOf(job)) ? row : undefined
+    const row = this.#rows.get(label(job))
+    return row?.product === this.#code.product && row.test === this.#tests.get(label(job)) ? row : undefined
   }
 }
-
-const keyOf = ({ suite, name }: Pick<Job, 'suite' | 'name'>): string => `${suite} ${name}`
 
 function parseRows(path: string): Row[] {
   const [, ...lines] = readFileSync(path, 'utf8').trimEnd().split(/\r?\n/)

@@ -68,5 +68,5 @@ export class Report {
   }
 }
 
-export const label = ({ suite, name }: Job): string => `${suite} ${name}`
+export const label = ({ suite, name }: Pick<Job, 'suite' | 'name'>): string => `${suite} ${name}`
 const indented = (text: string): string => text.replace(/^/gm, '        ')

@@ -6,7 +6,7 @@ import { type TestContext, test } from 'node:test'
 import { provideDirectories } from './directories.ts'
 import { parametersFrom } from './parameters.ts'
 
-// Root could write to any directory, so the tests run as the system user `nobody`.
+// Root could write to any directory, so the tests run as the unprivileged user with ID 65534.
 if (process.getuid?.() === 0) process.setuid?.(65534)
 
 async function host(t: TestContext) {
