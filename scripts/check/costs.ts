@@ -31,6 +31,7 @@ const COSTS: readonly (readonly [patterns: readonly string[], Partial<Cost>])[] 
       'operator:**',
       '**/hung-disk',
       '**/full-disk*',
+      '**/lab-power-loss',
       '**/stalled-leader.etcd',
     ],
     { lane: 'machine', cpus: 0.8 },

@@ -28,6 +28,8 @@ export interface RunOptions {
   readonly onOutputLine?: (line: string) => void
   /** Receives each line of the standard error. A line for which it returns `false` is passed through. */
   readonly onErrorLine?: (line: string) => boolean
+  /** The process inherits these open files, from descriptor 3 on. */
+  readonly descriptors?: readonly number[]
   /** An abort sends SIGTERM. After 10 s, the process and all that it has started get SIGKILL. */
   readonly signal: AbortSignal
 }
@@ -101,7 +103,12 @@ function start([program, ...args]: readonly string[], options: RunOptions, detac
     return spawn(program, args, {
       env: childEnvironment(process.env, options.env),
       detached,
-      stdio: [options.stdin === undefined ? 'ignore' : 'pipe', output, options.onErrorLine ? 'pipe' : output],
+      stdio: [
+        options.stdin === undefined ? 'ignore' : 'pipe',
+        output,
+        options.onErrorLine ? 'pipe' : output,
+        ...(options.descriptors ?? []),
+      ],
     })
   } catch (error) {
     // spawn throws for arguments that no process can be given, such as text with a zero byte.

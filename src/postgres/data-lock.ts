@@ -32,7 +32,7 @@ const CONFLICT = 1
 /** The descriptors of the lock files, by data directory. A lock is held until this process ends. */
 const descriptors = new Map<string, number>()
 
-/** For the `stdio` of a postmaster, which then holds the lock too. */
+/** For the `stdio` of a program of PostgreSQL, which then holds the lock too. */
 export function dataLockDescriptors(dataDir: string): readonly number[] {
   const descriptor = descriptors.get(dataDir)
   return descriptor === undefined ? [] : [descriptor]

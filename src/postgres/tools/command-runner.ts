@@ -3,6 +3,7 @@ import { UNTRANSLATED } from '../../cluster/connections/child-environment.ts'
 import type { Config } from '../../config/types.ts'
 import { type RunOptions, type RunResult, runProcess, type Started } from '../../pg-tools/process.ts'
 import type { Clock } from '../../ports/clock.ts'
+import { dataLockDescriptors } from '../data-lock.ts'
 import { killTree, processStat, signalProcess } from '../processes/process-table.ts'
 
 export type { RunOptions, RunResult }
@@ -27,9 +28,10 @@ export class Commands {
     return binDir === '' ? name : join(binDir, name)
   }
 
-  /** Runs one of PostgreSQL's own programs. */
+  /** Runs one of PostgreSQL's own programs. It holds the lock of the data directory too, because it may go on writing there after the agent has died. */
   tool(name: string, args: readonly string[], options: RunOptions & TreeOptions): Promise<RunResult> {
-    return this.run([this.path(name), ...args], { ...options, env: { ...UNTRANSLATED, ...options.env } })
+    const descriptors = dataLockDescriptors(this.#config().postgresql.dataDir)
+    return this.run([this.path(name), ...args], { ...options, descriptors, env: { ...UNTRANSLATED, ...options.env } })
   }
 
   /** Never throws for anything the command does. @param argv its first word is a path or a name looked up in PATH */
