@@ -22,6 +22,8 @@ const COSTS: readonly (readonly [patterns: readonly string[], Partial<Cost>])[] 
   [['nodes:**'], { cpus: ALONE, seconds: 1300 }],
   // Beside other jobs the emulated host misses heartbeats, and fast failover disarms itself.
   [['installation:**/kernel'], { cpus: ALONE, seconds: 1300 }],
+  // On a busy machine the members answer each other late, and rightly warn of that.
+  [['acceptance:**/long/quiet'], { cpus: ALONE, seconds: 120 }],
   // These tests make network namespaces or mounts, or boot whole hosts.
   [
     [

@@ -69,8 +69,8 @@ async function finds(...expected: readonly string[]): Promise<number | null> {
   return code
 }
 
-/** A copy of the installation, without citext, whose server calls itself minor version 0. */
-async function useOtherPostgres(member: Member): Promise<void> {
+/** A copy of the installation, without citext, whose server calls itself minor version 0. Returns that version. */
+async function useOtherPostgres(member: Member): Promise<string> {
   const [bin = '', lib = '', share = ''] = await Promise.all(
     ['BINDIR', 'PKGLIBDIR', 'SHAREDIR'].map((name) => installed(member, name)),
   )
@@ -81,12 +81,13 @@ async function useOtherPostgres(member: Member): Promise<void> {
   symlinkSync(share, root + share)
   rmSync(`${root}${lib}/citext.so`)
   const version = String((await member.sql('SHOW server_version'))[0]?.['server_version'])
-  const other = version.replace(/\.\d+/, (minor) => '.'.padEnd(minor.length, '0'))
+  const other = version.replace(/(?<=\.|beta|rc)\d+/, (minor) => '0'.repeat(minor.length))
   const program = `${root}${bin}/postgres`
   // Only version strings that end in NUL are replaced. The output of `postgres -V` ends in a newline and must stay as it is, because pg_ctl
   // compares it with its own version.
   writeFileSync(program, readFileSync(program, 'latin1').replaceAll(`${version}\0`, `${other}\0`), 'latin1')
   Object.assign(member.config['postgresql'] as ConfigDocument, { bin_dir: root + bin })
+  return other.split(' ')[0] as string
 }
 
 /** Makes the member's ICU report another collator version, and its kernel report 1 GB of memory. */
@@ -143,7 +144,11 @@ told(
   'when one replica differs in libraries, collations, version, memory, disk and settings, doctor reports each difference for that member only',
   async () => {
     assert.ok(leader && odd)
-    await useOtherPostgres(odd)
+    const version = await useOtherPostgres(odd)
+    // All prereleases of a major version have the same `server_version_num`, so the agent sees no update among them.
+    const pending = version.includes('.')
+      ? [`status ${odd.name}: a restart of PostgreSQL is pending for server_version`]
+      : []
     await useOtherSystem(odd)
     useExpiredCertificate(odd)
     Object.assign(parametersOf(odd), {
@@ -173,8 +178,8 @@ told(
     const code = await finds(
       `collation_mismatch ${odd.name}: .*"de-x-icu" in "the shop" \\(.*, here 1\\.1\\)$`,
       `library_missing ${odd.name}: .*: citext$`,
-      `minor_version ${odd.name}: it runs PostgreSQL \\d+\\.0`,
-      `status ${odd.name}: a restart of PostgreSQL is pending for server_version`,
+      `minor_version ${odd.name}: it runs PostgreSQL ${version},`,
+      ...pending,
       `less_memory ${odd.name}: it has 1.0 GB`,
       `less_disk ${odd.name}`,
       `archive_access ${odd.name}: it cannot use the backup repository`,
