@@ -44,6 +44,8 @@ story(
       run(`kubectl drain ${node} --delete-emptydir-data --pod-selector=cluster-name=orders`),
       run(`kubectl matriarch promote orders ${other}`),
     ])
+    // The status follows a change of leader with the operator's next round.
+    await statusSays('orders', 'currentPrimary', new RegExp(other))
     assert.equal(textAt(await statusSays('orders', 'phase', /Healthy/), 'status', 'currentPrimary'), other)
   },
 )
