@@ -3,13 +3,12 @@ import { after, before } from 'node:test'
 import { Cluster } from '../harness/cluster.ts'
 import { CountingClients } from '../harness/counting-clients.ts'
 import { ctl } from '../harness/ctl.ts'
-import type { Member } from '../harness/member.ts'
 import { Pooler } from '../harness/pooler.ts'
 import { query } from '../harness/sql.ts'
 import { NewVersion } from '../harness/upgrade/new-version.ts'
 import { until } from '../harness/wait.ts'
 import { story, withLogs } from '../support/story.ts'
-import { ends } from './scene.ts'
+import { ends, majorOf } from './scene.ts'
 import { VARIETY } from './variety.ts'
 
 /** ./check sets these variables, and reports it if there is no newer PostgreSQL. */
@@ -63,16 +62,11 @@ async function moves(action: 'switch' | 'back', ...options: readonly string[]): 
   assert.deepEqual(clients.errors, [])
 }
 
-const major = async (member: Member): Promise<string> => {
-  const [row] = await member.sql('SHOW server_version')
-  return String(row?.['server_version']).split('.')[0] ?? ''
-}
-
 told(
   'clients go to the new major version and back, see no error, and each of the two clusters has every row',
   async () => {
     const [old, next] = [cluster.member('db1'), await newer.leader()]
-    assert.equal(await major(next), MAJOR)
+    assert.equal(await majorOf(next), MAJOR)
     await old.sql("INSERT INTO numbered (note) VALUES ('one'), ('two')")
     await moves('switch')
     const [row] = await next.sql("INSERT INTO numbered (note) VALUES ('three') RETURNING id")
