@@ -1,6 +1,7 @@
 import { progressText, type RunningWork, shareDone } from '../cluster/reports/work-progress.ts'
 import { bytesText, spanText } from '../cluster/text/quantities.ts'
 import type { ClusterState, MemberState } from '../diagnostics/status/state.ts'
+import { roleCell } from '../diagnostics/status/takeover-cell.ts'
 import { type LinkKind, type TopologyNode, topologyOf } from '../diagnostics/status/topology.ts'
 
 const LINKS: Readonly<Record<LinkKind, string>> = {
@@ -63,7 +64,8 @@ function Link(props: { readonly link: LinkKind; readonly member: MemberState; re
 }
 
 function Box({ member }: { readonly member: MemberState }) {
-  const { name, role, state, answers, isLeader, silentForMs, timeline, stalls, work } = member
+  const { name, state, answers, isLeader, silentForMs, timeline, stalls, work } = member
+  const role = roleCell(member)
   const [kind, sign] = !answers
     ? ['lost', '✖ ']
     : stalls.length > 0

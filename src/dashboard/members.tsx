@@ -1,7 +1,7 @@
 import { bytesText, spanText } from '../cluster/text/quantities.ts'
 import type { Witness } from '../diagnostics/status/raft-group.ts'
 import type { ClusterState, MemberState } from '../diagnostics/status/state.ts'
-import { takeoverCell, witnessWords } from '../diagnostics/status/takeover-cell.ts'
+import { roleCell, takeoverCell, witnessWords } from '../diagnostics/status/takeover-cell.ts'
 import { type Placed, treesOf } from '../diagnostics/status/trees.ts'
 import { MemberActions } from './actions.tsx'
 import type { Model } from './model.ts'
@@ -67,7 +67,8 @@ function Row({
   readonly member: MemberState
   readonly depth: number
 }) {
-  const { name, role, answers, silentForMs, isLeader, upstream, timeline, address } = member
+  const { name, answers, silentForMs, isLeader, upstream, timeline, address } = member
+  const role = roleCell(member)
   const silent = silentForMs === null ? 'unreachable' : `unreachable for ${spanText(silentForMs)}`
   return (
     <tr class={answers ? '' : 'gone'}>

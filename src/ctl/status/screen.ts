@@ -7,7 +7,7 @@ import type { Story } from '../../diagnostics/incidents/story.ts'
 import { listedProblems } from '../../diagnostics/status/items.ts'
 import { withVerdict } from '../../diagnostics/status/problems.ts'
 import type { ClusterState, MemberState } from '../../diagnostics/status/state.ts'
-import { otherLosses, takeoverCell, witnessWords } from '../../diagnostics/status/takeover-cell.ts'
+import { otherLosses, roleCell, takeoverCell, witnessWords } from '../../diagnostics/status/takeover-cell.ts'
 import { VERDICTS } from '../../diagnostics/status/verdict-codes.ts'
 import { displayWidth } from '../../terminal/width.ts'
 import { type Cuts, todoLines } from './todo.ts'
@@ -106,10 +106,10 @@ function memberLines({ members, witnesses }: ClusterState, width: number): strin
 }
 
 function memberCells(member: MemberState): string[] {
-  const { name, role, state, answers, silentForMs, timeline } = member
+  const { name, state, answers, silentForMs, timeline } = member
   return [
     name,
-    role,
+    roleCell(member),
     answers ? state : `silent${silentForMs === null ? '' : ` ${spanText(silentForMs)}`}`,
     timeline === null ? '' : String(timeline),
     ...[member.receivedBehind, member.replayedBehind].map((bytes) => (member.hasDiverged ? 'diverged' : behind(bytes))),

@@ -131,6 +131,7 @@ export function readMember(fields: Fields): MemberState | null {
     hasPage: fields.flag('hasPage'),
     isLeader: fields.flag('isLeader'),
     role: fields.text('role') ?? '',
+    ...(fields.flag('ledLast') && { ledLast: true }),
     state: fields.text('state') ?? '',
     answers: fields.flag('answers'),
     silentForMs: fields.number('silentForMs'),

@@ -40,6 +40,8 @@ export interface MemberState {
   readonly hasPage: boolean
   readonly isLeader: boolean
   readonly role: string
+  /** No member leads, and this one, which is absent or stopped, was the last to. */
+  readonly ledLast?: true
   readonly state: string
   /** `null`: it answers. */
   readonly silentForMs: number | null
@@ -170,6 +172,7 @@ function memberState(facts: ClusterFacts, seen: SeenMember): MemberState {
     hasPage: report?.hasPage ?? false,
     isLeader,
     role: roleWord(facts, seen, isLeader),
+    ...(hasLedLast(facts, seen) && { ledLast: true }),
     state: report === null ? 'silent' : (report.action ?? (report.isStreaming ? 'streaming' : report.state)),
     answers: report !== null,
     silentForMs: report === null ? silentForMs : null,
@@ -193,11 +196,14 @@ function memberState(facts: ClusterFacts, seen: SeenMember): MemberState {
   }
 }
 
+function hasLedLast(facts: ClusterFacts, { name, report }: SeenMember): boolean {
+  const isUnled = leaderOf(facts) === null && lockOwner(facts.view) === null
+  return isUnled && name === (report === null ? lastLeaderOf(facts.view) : stoppedLastLeader(facts))
+}
+
 /** A member's own report takes precedence over the last view of the DCS. */
 function roleWord(facts: ClusterFacts, { name, report }: SeenMember, isLeader: boolean): string {
   if (isLeader) return facts.settings.standbyCluster ? 'standby leader' : 'leader'
-  const isUnled = leaderOf(facts) === null && lockOwner(facts.view) === null
-  if (isUnled && name === (report === null ? lastLeaderOf(facts.view) : stoppedLastLeader(facts))) return 'last leader'
   const role = rowRole(name, facts.view, facts.settings)
   const isDemoted = report?.holdsLock === false && report.inRecovery === true
   const isFormer = (role === 'leader' || role === 'standby_leader') && (isDemoted || leaderOf(facts) !== null)

@@ -13,6 +13,11 @@ export function takeoverCell({ takeover, warmRatio }: Pick<MemberState, 'takeove
   return can ? `yes${warm}${reservation ? `, but ${reservation}` : ''}` : `no: ${words}`
 }
 
+/** The text in the column "Role". Scripts compare the field `role` with the values of earlier releases, so only people see "last leader". */
+export function roleCell({ role, ledLast }: Pick<MemberState, 'role' | 'ledLast'>): string {
+  return ledLast ? 'last leader' : role
+}
+
 /** The cells under Member, Role and State. */
 export function witnessWords({ address, isConnected }: Witness): [name: string, role: string, state: string] {
   return isConnected ? [address, 'witness', 'voting'] : [address, 'Raft voter', 'not connected']

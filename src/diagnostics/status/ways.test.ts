@@ -4,6 +4,7 @@ import { type Problem, rootCauses, type Way } from '../../cluster/reports/proble
 import type { Json, JsonObject } from '../../cluster/text/json.ts'
 import { readState } from './read-state.ts'
 import { stateOf } from './state.ts'
+import { roleCell } from './takeover-cell.ts'
 import { INCIDENTS } from './testing/incidents.ts'
 import { factsOf, leader, replica, type Scene } from './testing/scenes.ts'
 
@@ -137,11 +138,12 @@ test('with one of three Raft hosts off, the forecast says that the loss of a sec
   )
 })
 
-test('a last leader that does not answer is shown with the role "last leader", not "replica"', () => {
+test('a last leader that does not answer is shown as "last leader", and keeps the role that scripts know', () => {
   const { members } = stateOf(INCIDENTS['the last leader and a standby are lost'])
+  assert.deepEqual(members.map(roleCell), ['last leader', 'replica', 'replica'])
   assert.deepEqual(
     members.map(({ role }) => role),
-    ['last leader', 'replica', 'replica'],
+    ['replica', 'replica', 'replica'],
   )
 })
 
@@ -157,7 +159,7 @@ test('a last leader that was stopped in a pause is shown with the role "last lea
   const last = { name: 'n1', conn_url: 'postgres://n1', api_url: 'http://n1', version: '5.3.0', lease_ms: 30_000 }
   const members = { n1: leader(STOPPED, { holds_lock: false }) }
   const facts = factsOf({ members, config: { pause: true }, keys: { status: { optime: 1, last_leader: last } } })
-  assert.equal(stateOf({ ...facts, view: { ...facts.view, leader: null } }).members[0]?.role, 'last leader')
+  assert.equal(stateOf({ ...facts, view: { ...facts.view, leader: null } }).members.map(roleCell)[0], 'last leader')
 })
 
 test('in a pause, status suggests a command to start a stopped standby, but none to start a stopped second primary', () => {
