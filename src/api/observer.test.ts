@@ -94,6 +94,17 @@ describe('18 a server that hangs', () => {
     assert.equal(shown(await next), 'failed')
   })
 
+  test('a server that refused a query during its start gets the full time for its first answer', async () => {
+    const { observer, agent, clock } = world()
+    const { look } = agent
+    agent.look = async () => ({ kind: 'unreachable', reason: 'the database system is starting up' })
+    await observer.recent(statusOf({ state: 'starting' }), 2_000)
+    agent.look = (...asked) => clock.sleep(500, new AbortController().signal).then(() => look(...asked))
+    const first = observer.recent(statusOf(), 2_000)
+    await clock.advance(500)
+    assert.equal(shown(await first), 1)
+  })
+
   test('is reported as up as soon as it answers again', async () => {
     const { observer, agent, clock, looks } = world()
     const { look } = agent

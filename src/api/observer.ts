@@ -64,7 +64,8 @@ export class Observer {
   }
 
   async #wait(status: MemberStatus, patienceMs: number): Promise<Look> {
-    const hasFailed = this.#last?.outcome.kind === 'unreachable'
+    // A server refuses queries while it starts. That is no sign that it hangs once it runs.
+    const hasFailed = this.#last?.outcome.kind === 'unreachable' && this.#last.state === status.state
     const running = this.#refresh(status)
     const waited = elapsedMs(running.since, this.#clock.now())
     const limitMs = hasFailed ? Math.max(0, PATIENCE_WHEN_FAILED_MS - waited) : patienceMs

@@ -222,6 +222,16 @@ describe('GET /dashboard/member', () => {
   const waiting = (at: number, flushed: number, commitsWaitFor: 'disk' | 'standby' = 'disk') =>
     primarySeen({ at: at as Instant, primaryLsn: lsn(flushed), commitsWaitFor })
 
+  test('a server that refuses the query just before its start ends is reported as starting, not as silent', async () => {
+    const agent = agentWith({})
+    agent.current = statusOf({ state: 'starting' })
+    agent.look = async () => {
+      agent.current = statusOf()
+      return { kind: 'unreachable', reason: 'the database system is starting up' }
+    }
+    assert.match((await ask('GET /dashboard/member', undefined, { agent })).body, /"state": ?"starting"/)
+  })
+
   test('while a commit waits, queries PostgreSQL twice, and reports a stuck disk only if the WAL position has not advanced in between', async () => {
     const stuck = await own([waiting(0, 5), waiting(600, 5)])
     assert.deepEqual([stuck['stuck_on'], stuck['stuck_ms']], ['disk', 600])

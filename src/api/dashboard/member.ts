@@ -36,8 +36,10 @@ export async function memberDocument(call: ReadingCall): Promise<JsonObject> {
   const commits = observation && syncMode(now.settings) !== 'off' ? await commitSettingsOf(call) : null
   const unreached = (await ports) ?? []
   const otherSite = insight.otherSite?.()
+  // A query that failed before the server ran does not show that the running server is silent.
+  const isTooEarly = look.kind === 'failed' && status.state !== 'running'
   return {
-    ...statusDocument(takePicture(now, look)),
+    ...statusDocument(takePicture(isTooEarly ? status : now, look)),
     dashboard: {
       now: wallMs,
       holds_lock: now.holdsLock,
