@@ -201,3 +201,19 @@ test('the last router is not reported as missing if it has announced its shutdow
   assert.equal(await afterLeaving(true), null)
   assert.match(String(await afterLeaving(true, false)), /on app1/, 'it was started again under its name')
 })
+
+test('a router that cannot control its PgBouncer is reported 20 s after there is a primary, because a pooler pod starts PgBouncer only then', async () => {
+  const { clock, server, routing, ask } = member()
+  server.role = 'uninitialized'
+  const reportAfter = async (waitMs: number): Promise<string | null> => {
+    await clock.advance(waitMs)
+    await routing.picture({ router: 'app1', scope: 's', since: null, waitMs: 0, isPoolerFailing: true }, NEVER)
+    return routing.watchRouters()
+  }
+  await ask()
+  await reportAfter(0)
+  await reportAfter(30_000)
+  server.role = 'primary'
+  assert.equal(await reportAfter(1000), null)
+  assert.match(String(await reportAfter(20_000)), /cannot control its PgBouncer.* on app1/)
+})

@@ -152,11 +152,13 @@ export class Routing implements Routers, RoutingApi {
   watchRouters(): string | null {
     const { present } = this
     const gone = this.#watch.see(present, this.#parts.clock.now())
+    const isOpen = this.#parts.postgres.role === 'primary' && !this.#parts.facts().isClosed
+    // A pooler pod starts PgBouncer only when there is a primary, so the time before that does not count.
     const failing = this.#watch.lasting(
-      this.#failing.filter((router) => present.includes(router)),
+      this.#failing.filter((router) => isOpen && present.includes(router)),
       this.#parts.clock.now(),
     )
-    if (this.#parts.postgres.role !== 'primary' || this.#parts.facts().isClosed) return null
+    if (!isOpen) return null
     if (failing.length === 0) return gone
     return `a router cannot control its PgBouncer. Run matriarch router check on ${failing.toSorted().join(', ')}`
   }
