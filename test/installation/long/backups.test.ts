@@ -37,7 +37,7 @@ async function tell(hosts: Hosts): Promise<void> {
   const command = `export PGBACKREST_REPO1_CIPHER_PASS=${PASSPHRASE}; ${setUp}`
   await installTool(host(1))
   assert.match((await host(1).tryTo(command, 'y\n')).output, /Nothing was changed: db2, db3: pgBackRest does not run/)
-  for (const one of hosts.all.slice(1)) await installTool(one)
+  for (const one of hosts.all.filter((other) => other !== host(1))) await installTool(one)
   assert.match(await host(1).do(command, 'y\n'), /Success: \/srv\/backups has the backup .* passed a restore test/)
   assert.doesNotMatch((await host(1).tryTo('matriarchctl doctor')).output, /no_backup|repository/)
 
