@@ -3,16 +3,18 @@ import { spawn, spawnSync } from 'node:child_process'
 import { once } from 'node:events'
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
-import { join } from 'node:path'
+import { extname, join } from 'node:path'
 import { test } from 'node:test'
 
-const moduleAt = (path: string): string => JSON.stringify(new URL(path, import.meta.url).href)
+/** The modules are compiled if this test is, so they have its extension. */
+const moduleAt = (path: string): string =>
+  JSON.stringify(new URL(path + extname(import.meta.url), import.meta.url).href)
 
 /** An agent that takes the lock, runs `sleep` in place of the program `postgres`, and prints the PID of that process. */
 const AGENT = `
-  import { lockDataDirectory } from ${moduleAt('./data-lock.ts')}
-  import { Commands } from ${moduleAt('./tools/command-runner.ts')}
-  import { systemClock } from ${moduleAt('../system/clock.ts')}
+  import { lockDataDirectory } from ${moduleAt('./data-lock')}
+  import { Commands } from ${moduleAt('./tools/command-runner')}
+  import { systemClock } from ${moduleAt('../system/clock')}
   const postgresql = { dataDir: process.argv[1], binDir: '', binName: { postgres: 'sleep' } }
   const { signal } = new AbortController()
   await lockDataDirectory(postgresql.dataDir, systemClock, console, signal)
