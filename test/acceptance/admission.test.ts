@@ -16,6 +16,8 @@ import { story, withLogs } from '../support/story.ts'
 
 const LIMIT_MS = 90_000
 const WAITING = "SELECT pid FROM pg_stat_activity WHERE wait_event = 'SyncRep'"
+const AT_BARRIER =
+  "SELECT pid FROM pg_stat_activity WHERE backend_type = 'startup' AND wait_event = 'ProcSignalBarrier'"
 const PASSWORD = 'of-the-application'
 
 let cluster: Cluster
@@ -23,6 +25,8 @@ const told = (title: string, tell: () => Promise<void>): void => story(title, ()
 
 const value = async (member: Member, sql: string) => Object.values((await member.sql(sql))[0] ?? {})[0]
 const version = async (member: Member) => Number(await value(member, 'SHOW server_version_num'))
+const promotionAwaitsCheckpointer = async (member: Member) => (await version(member)) >= 190000
+const atBarrier = (member: Member) => until('the promotion waits', LIMIT_MS, () => value(member, AT_BARRIER))
 const code = async (member: Member, path: string) => (await member.rest('GET', path))?.status
 const hba = (member: Member) => readFileSync(join(member.dataDir, 'pg_hba.conf'), 'utf8')
 const asClient = (member: Member) =>
@@ -205,9 +209,11 @@ told(
     await until('the copy may lead', LIMIT_MS, async () =>
       /"wal_end": ?\d/.test((await standby.rest('GET', '/patroni'))?.text ?? ''),
     )
+    const isHeldUp = await promotionAwaitsCheckpointer(standby)
     const thaw = await freeze(standby, 'checkpointer')
     try {
       await leader.stop(LIMIT_MS)
+      if (isHeldUp) await atBarrier(standby).then(thaw)
       await until('the promotion', LIMIT_MS, () => value(standby, 'SELECT NOT pg_is_in_recovery()'))
       let outcome: string | null = null
       void standby.sql('INSERT INTO orders DEFAULT VALUES').then(() => (outcome = 'acknowledged'), String)
@@ -302,12 +308,16 @@ told(
   'without strict mode a new primary whose checkpointer is busy accepts commits, and reports no standby as synchronous meanwhile',
   async () => {
     const [leader, standby] = await pair()
+    const isHeldUp = await promotionAwaitsCheckpointer(standby)
     const thaw = await freeze(standby, 'checkpointer')
     try {
       const switchover = leader.rest('POST', '/switchover', { leader: leader.name, candidate: standby.name }, LIMIT_MS)
+      if (isHeldUp) await atBarrier(standby).then(thaw)
       await admitted(standby)
       await standby.sql('INSERT INTO orders DEFAULT VALUES')
       await switchover
+      // The checkpointer runs again there, so a standby rightly becomes synchronous. The next test covers a primary whose checkpointer is busy.
+      if (isHeldUp) return
       await until('the name is shown', LIMIT_MS, () =>
         value(standby, "SELECT sync_state = 'sync' FROM pg_stat_replication"),
       )
