@@ -11,13 +11,12 @@ import { serverUser } from '../harness/server-user.ts'
 import { synchronousAre } from '../harness/sited-cluster.ts'
 import { query } from '../harness/sql.ts'
 import { until } from '../harness/wait.ts'
+import { suspendCheckpointer } from '../support/checkpointer.ts'
 import { testStore } from '../support/store.ts'
 import { story, withLogs } from '../support/story.ts'
 
 const LIMIT_MS = 90_000
 const WAITING = "SELECT pid FROM pg_stat_activity WHERE wait_event = 'SyncRep'"
-const AT_BARRIER =
-  "SELECT pid FROM pg_stat_activity WHERE backend_type = 'startup' AND wait_event = 'ProcSignalBarrier'"
 const PASSWORD = 'of-the-application'
 
 let cluster: Cluster
@@ -25,8 +24,6 @@ const told = (title: string, tell: () => Promise<void>): void => story(title, ()
 
 const value = async (member: Member, sql: string) => Object.values((await member.sql(sql))[0] ?? {})[0]
 const version = async (member: Member) => Number(await value(member, 'SHOW server_version_num'))
-const promotionAwaitsCheckpointer = async (member: Member) => (await version(member)) >= 190000
-const atBarrier = (member: Member) => until('the promotion waits', LIMIT_MS, () => value(member, AT_BARRIER))
 const code = async (member: Member, path: string) => (await member.rest('GET', path))?.status
 const hba = (member: Member) => readFileSync(join(member.dataDir, 'pg_hba.conf'), 'utf8')
 const asClient = (member: Member) =>
@@ -203,17 +200,16 @@ told(
 )
 
 told(
-  'in strict mode, commits wait after a promotion although the checkpointer handles no reload because it is suspended',
+  'in strict mode, commits wait after a promotion although the checkpointer is suspended and handles no reload when it begins',
   async () => {
     const [leader, standby] = await pair()
     await until('the copy may lead', LIMIT_MS, async () =>
       /"wal_end": ?\d/.test((await standby.rest('GET', '/patroni'))?.text ?? ''),
     )
-    const isHeldUp = await promotionAwaitsCheckpointer(standby)
-    const thaw = await freeze(standby, 'checkpointer')
+    const checkpointer = await suspendCheckpointer((sql) => value(standby, sql))
     try {
       await leader.stop(LIMIT_MS)
-      if (isHeldUp) await atBarrier(standby).then(thaw)
+      await checkpointer.letPromotionEnd()
       await until('the promotion', LIMIT_MS, () => value(standby, 'SELECT NOT pg_is_in_recovery()'))
       let outcome: string | null = null
       void standby.sql('INSERT INTO orders DEFAULT VALUES').then(() => (outcome = 'acknowledged'), String)
@@ -224,7 +220,7 @@ told(
       )
       assert.equal(seen, 'waits')
     } finally {
-      thaw()
+      checkpointer.resume()
     }
     await leader.start()
   },
@@ -305,19 +301,18 @@ told(
 )
 
 told(
-  'without strict mode a new primary whose checkpointer is busy accepts commits, and reports no standby as synchronous meanwhile',
+  'without strict mode a standby that is promoted with a busy checkpointer accepts commits, and reports no standby as synchronous while that lasts',
   async () => {
     const [leader, standby] = await pair()
-    const isHeldUp = await promotionAwaitsCheckpointer(standby)
-    const thaw = await freeze(standby, 'checkpointer')
+    const checkpointer = await suspendCheckpointer((sql) => value(standby, sql))
     try {
       const switchover = leader.rest('POST', '/switchover', { leader: leader.name, candidate: standby.name }, LIMIT_MS)
-      if (isHeldUp) await atBarrier(standby).then(thaw)
+      const isFree = await checkpointer.letPromotionEnd()
       await admitted(standby)
       await standby.sql('INSERT INTO orders DEFAULT VALUES')
       await switchover
       // The checkpointer runs again there, so a standby rightly becomes synchronous. The next test covers a primary whose checkpointer is busy.
-      if (isHeldUp) return
+      if (isFree) return
       await until('the name is shown', LIMIT_MS, () =>
         value(standby, "SELECT sync_state = 'sync' FROM pg_stat_replication"),
       )
@@ -325,7 +320,7 @@ told(
       await until('three cycles', LIMIT_MS, () => standby.logSince(from).split('the leader with the lock').length > 3)
       assert.equal(await code(leader, '/sync'), 503)
     } finally {
-      thaw()
+      checkpointer.resume()
     }
     await pair()
   },

@@ -5,6 +5,7 @@ import { Cluster } from '../harness/cluster.ts'
 import type { Member } from '../harness/member.ts'
 import { query } from '../harness/sql.ts'
 import { until } from '../harness/wait.ts'
+import { preventCheckpoints } from '../support/checkpointer.ts'
 import { story } from '../support/story.ts'
 
 const LIMIT_MS = 90_000
@@ -75,9 +76,8 @@ story(
   async () => {
     const old = await cluster.healthy(LIMIT_MS)
     const successor = cluster.members.find((one) => one !== old) as Member
-    // A suspended checkpointer simulates a first checkpoint that takes long.
-    const [checkpointer] = await successor.sql("SELECT pid FROM pg_stat_activity WHERE backend_type = 'checkpointer'")
-    process.kill(Number(checkpointer?.['pid']), 'SIGSTOP')
+    const ask = async (sql: string) => Object.values((await successor.sql(sql))[0] ?? {})[0]
+    const release = await preventCheckpoints(ask, successor.dataDir)
     await old.sql('CREATE TABLE dirty AS SELECT generate_series(1, 400000) AS n')
     const answer = await old.rest('POST', '/switchover', { leader: old.name }, LIMIT_MS)
     assert.equal(answer?.status, 200, answer?.text)
@@ -93,6 +93,7 @@ story(
     assert.equal((await successor.sql(isCheckpointed)).length, 0)
 
     await successor.killHost()
+    release('SIGKILL')
     await cluster.store.delete(cluster.key('leader'))
     assert.equal(await cluster.writable(LIMIT_MS), old)
     await cluster.revive()

@@ -4,6 +4,7 @@ import { appendFile, readFile, rm } from 'node:fs/promises'
 import { join } from 'node:path'
 import { after, before, beforeEach, test } from 'node:test'
 import { promisify } from 'node:util'
+import { type SuspendedCheckpointer, suspendCheckpointer } from '../../../test/support/checkpointer.ts'
 import type { TestMember } from '../../../test/support/member.ts'
 import { Herd, hasReplayed, until } from '../../../test/support/pair.ts'
 import { leaveRoot } from '../../../test/support/postgres.ts'
@@ -51,13 +52,12 @@ async function commit(member: TestMember, port = member.port): Promise<string> {
   return outcome || 'waits'
 }
 
-/** Suspends the checkpointer, so that it handles no reload. @returns its PID, with which the caller resumes it */
-async function freezeCheckpointer(member: TestMember): Promise<number> {
+async function freezeCheckpointer(member: TestMember): Promise<SuspendedCheckpointer> {
   const idle = "SELECT pid FROM pg_stat_activity WHERE wait_event = 'CheckpointerMain'"
   await until(async () => Boolean(await member.ask(idle)), 'the checkpointer has started', LIMIT_MS)
-  const pid = Number(await member.ask("SELECT pid FROM pg_stat_activity WHERE backend_type = 'checkpointer'"))
-  process.kill(pid, 'SIGSTOP')
-  return pid
+  // The member's own connection would end with its agent.
+  const psql = (sql: string) => tool('psql', ...login(member, member.port), '-XAtc', sql)
+  return suspendCheckpointer(async (sql) => (await psql(sql)).stdout.trim() || null)
 }
 
 test('a base backup and a file copy of a standby in strict mode do not inherit its placeholder, even on the same host', async () => {
@@ -89,15 +89,15 @@ for (const [mode, dynamic, names, outcome] of [
   ],
   ['in strict mode the first commit of a promoted standby waits for a synchronous standby', STRICT, 'other', 'waits'],
 ] as const)
-  test(`${mode}, even while the checkpointer is suspended and handles no reload`, async () => {
+  test(`${mode}, although the checkpointer is suspended and handles no reload when the promotion begins`, async () => {
     const standby = await standbyWith(dynamic)
-    const pid = await freezeCheckpointer(standby)
+    const checkpointer = await freezeCheckpointer(standby)
     try {
       await standby.configuration.setSynchronousStandbyNames(names, never)
-      await standby.lifecycle.promote(LIMIT_MS, never)
+      await Promise.all([standby.lifecycle.promote(LIMIT_MS, never), checkpointer.letPromotionEnd()])
       assert.equal(await commit(standby), outcome)
     } finally {
-      process.kill(pid, 'SIGCONT')
+      checkpointer.resume()
     }
   })
 
@@ -132,15 +132,16 @@ test('a standby has the placeholder in strict mode but not during a pause, so it
 
 test('if a busy checkpointer has not read that a pause removed the placeholder, commits after a promotion by hand wait only until it is free', async () => {
   const standby = await standbyWith(STRICT)
-  const pid = await freezeCheckpointer(standby)
+  const checkpointer = await freezeCheckpointer(standby)
   try {
     await configure(standby, { ...STRICT, pause: true })
     await shows(standby, '')
     standby.close()
-    await tool('pg_ctl', 'promote', '-D', standby.dataDir)
-    assert.equal(await commit(standby), 'waits')
+    const promotion = tool('pg_ctl', 'promote', '-D', standby.dataDir)
+    const [isFree] = await Promise.all([checkpointer.letPromotionEnd(), promotion])
+    assert.equal(await commit(standby), isFree ? 'acknowledged' : 'waits')
   } finally {
-    process.kill(pid, 'SIGCONT')
+    checkpointer.resume()
   }
   const isVisible = async () =>
     (await tool('psql', ...login(standby, standby.port), '-XAtc', "SELECT to_regclass('orders')")).stdout === 'orders\n'

@@ -110,7 +110,7 @@ test('2.11 without a password the password file is used, and one that others may
 test('values that JavaScript can hold exactly are converted, and all others stay text', async () => {
   const outcome = await connection().query(
     `SELECT 9007199254740993 AS big, 42::bigint AS small, true AS yes, NULL AS nothing, '{"a":1}'::json AS doc,
-      '0/3000060'::pg_lsn AS lsn, '2025-01-02 03:04:05+00'::timestamptz AS at, $1::text AS given`,
+      '0/13000060'::pg_lsn AS lsn, '2025-01-02 03:04:05+00'::timestamptz AS at, $1::text AS given`,
     ["it's"],
     within(3000),
   )
@@ -123,7 +123,7 @@ test('values that JavaScript can hold exactly are converted, and all others stay
       yes: true,
       nothing: null,
       doc: { a: 1 },
-      lsn: '0/3000060',
+      lsn: '0/13000060',
       at: 'string',
       given: "it's",
     },

@@ -3,6 +3,7 @@ import { execFileSync, spawnSync } from 'node:child_process'
 import { mkdir, readFile, rm, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { after, before, test } from 'node:test'
+import { preventCheckpoints } from '../../../test/support/checkpointer.ts'
 import type { MemberChanges, TestMember } from '../../../test/support/member.ts'
 import { follow, Herd, hasReplayed, until } from '../../../test/support/pair.ts'
 import { leaveRoot, postgresBinDir } from '../../../test/support/postgres.ts'
@@ -36,13 +37,12 @@ async function primaryWithOrders(): Promise<TestMember> {
 
 /** Promotes a server that has been restarted as a standby, and crashes it before its first checkpoint. */
 async function crashAfterPromotion(member: TestMember, meanwhile: () => Promise<unknown>): Promise<void> {
-  const checkpointer = Number(await member.ask(`SELECT pid FROM pg_stat_activity WHERE backend_type = 'checkpointer'`))
-  process.kill(checkpointer, 'SIGSTOP')
+  const release = await preventCheckpoints(member.ask, member.dataDir)
   try {
     assert.equal(await member.lifecycle.promote(30_000, never), 'promoted')
     await meanwhile()
   } finally {
-    process.kill(checkpointer, 'SIGKILL')
+    release('SIGKILL')
     await member.lifecycle.stop(CRASH, never)
   }
 }

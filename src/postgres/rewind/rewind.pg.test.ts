@@ -3,6 +3,7 @@ import { spawn } from 'node:child_process'
 import { chmod, mkdir, mkdtemp, readFile, rm, writeFile } from 'node:fs/promises'
 import { join, relative } from 'node:path'
 import { after, before, test } from 'node:test'
+import { preventCheckpoints } from '../../../test/support/checkpointer.ts'
 import type { TestMember } from '../../../test/support/member.ts'
 import { follow, Herd, hasReplayed, until } from '../../../test/support/pair.ts'
 import { leaveRoot, postgresBinDir } from '../../../test/support/postgres.ts'
@@ -89,15 +90,14 @@ test('a rewind from a remote source is postponed until that source has a checkpo
   const current = await herd.replicaOf(old, 'node-2')
   const standbyCluster = { host: '127.0.0.1', port: String(current.port) }
   const remote = { kind: 'remote', name: 'remote_member', standbyCluster } as Upstream
-  const checkpointer = await current.ask(`SELECT pid FROM pg_stat_activity WHERE backend_type = 'checkpointer'`)
-  process.kill(Number(checkpointer), 'SIGSTOP')
+  const release = await preventCheckpoints(current.ask, current.dataDir)
   try {
     assert.equal(await current.lifecycle.promote(30_000, never), 'promoted')
     await old.ask('CREATE TABLE public.lost (i int)')
     const reason = 'it has no checkpoint on timeline 2 yet'
     assert.deepEqual(await old.recovery.rewind(remote, never), { kind: 'postponed', reason })
   } finally {
-    process.kill(Number(checkpointer), 'SIGCONT')
+    release('SIGCONT')
   }
   await current.ask('CREATE TABLE public.kept (i int)')
   await current.ask('ALTER ROLE rewinder SUPERUSER')
@@ -232,8 +232,7 @@ test('6.5 a primary that crashed before its first checkpoint, and was restarted 
   await first.lifecycle.stop({ mode: 'fast', checkpoint: false, limitMs: null }, never)
   await old.ask('ALTER SYSTEM SET restart_after_crash = off')
   await old.ask('SELECT pg_reload_conf()')
-  const checkpointer = Number(await old.ask(`SELECT pid FROM pg_stat_activity WHERE backend_type = 'checkpointer'`))
-  process.kill(checkpointer, 'SIGSTOP')
+  const release = await preventCheckpoints(old.ask, old.dataDir)
   try {
     assert.equal(await old.lifecycle.promote(30_000, never), 'promoted')
     await old.ask('CREATE TABLE public.shared AS SELECT 1 AS i')
@@ -250,7 +249,7 @@ test('6.5 a primary that crashed before its first checkpoint, and was restarted 
     await old.ask('UPDATE public.shared SET i = 2')
     await old.ask('CREATE TABLE public.lost (i int)')
   } finally {
-    process.kill(checkpointer, 'SIGKILL')
+    release('SIGKILL')
   }
   await old.lifecycle.stop({ mode: 'immediate', checkpoint: false, limitMs: null }, never)
   await current.sql.checkpoint(never)

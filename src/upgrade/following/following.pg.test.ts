@@ -103,7 +103,9 @@ test('sequence values are copied even if a name needs quoting, or if a sequence 
   const odd = `public."o\\'dd"`
   await onBoth('shop', `CREATE SEQUENCE ${odd}; CREATE SEQUENCE public.imported`)
   await old.rows('shop', `SELECT setval($$${odd}$$, 7), setval('public.imported', 500, false)`)
-  await next.rows('shop', 'ALTER DATABASE shop SET standard_conforming_strings = off')
+  // From version 19 on, this setting cannot be turned off.
+  if (Number((await next.rows('shop', 'SHOW server_version_num'))[0]?.[0]) < 190000)
+    await next.rows('shop', 'ALTER DATABASE shop SET standard_conforming_strings = off')
   await setSequences(next, 'shop', await readSequences(old, 'shop'), 1)
   await next.rows('shop', 'ALTER DATABASE shop RESET ALL')
   assert.deepEqual(await next.rows('shop', `SELECT nextval($$${odd}$$), nextval('public.imported')`), [['8', '500']])
