@@ -231,6 +231,13 @@ export const SCENARIOS: Readonly<Record<string, Scenario>> = {
   ...HUNG,
   disk_hang_raft: { ...HUNG.disk_hang, isRaft: true },
   disk_hang_sync: { ...HUNG.disk_hang, settings: { synchronous_mode: true } },
+  // The lab's shorter timeouts would make the primary drop its synchronous standby first, and then no member could take over.
+  port_unreachable_sync: {
+    ...HUNG.port_unreachable,
+    settings: { ...DEFAULT_TIMING, synchronous_mode: true },
+    parameters: { wal_sender_timeout: '60s' },
+    target: 45,
+  },
   ...variants('failover', HUNG, ({ begin }) => ({
     prepare: lasting(3000, begin),
     mayEndUnseen: true,
