@@ -12,7 +12,7 @@ const AT_BARRIER =
   "SELECT pid FROM pg_stat_activity WHERE backend_type = 'startup' AND wait_event = 'ProcSignalBarrier'"
 
 /** From version 19 on, a promotion ends only when the checkpointer has responded. */
-async function promotionAwaitsCheckpointer(ask: Ask): Promise<boolean> {
+export async function promotionAwaitsCheckpointer(ask: Ask): Promise<boolean> {
   return Number(await ask('SHOW server_version_num')) >= 190000
 }
 

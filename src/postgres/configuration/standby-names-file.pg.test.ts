@@ -4,7 +4,11 @@ import { appendFile, readFile, rm } from 'node:fs/promises'
 import { join } from 'node:path'
 import { after, before, beforeEach, test } from 'node:test'
 import { promisify } from 'node:util'
-import { type SuspendedCheckpointer, suspendCheckpointer } from '../../../test/support/checkpointer.ts'
+import {
+  promotionAwaitsCheckpointer,
+  type SuspendedCheckpointer,
+  suspendCheckpointer,
+} from '../../../test/support/checkpointer.ts'
 import type { TestMember } from '../../../test/support/member.ts'
 import { Herd, hasReplayed, until } from '../../../test/support/pair.ts'
 import { leaveRoot } from '../../../test/support/postgres.ts'
@@ -192,22 +196,28 @@ async function commitsSoon(member: TestMember, meanwhile: () => Promise<void> = 
 
 const hasReceiver = async (member: TestMember) => Boolean(await member.ask('SELECT pid FROM pg_stat_replication'))
 
-test('without strict mode, the first commit of a promoted standby that expects other standbys waits for one, even while its checkpointer is suspended', async () => {
+test('without strict mode, the first commit of a promoted standby that expects other standbys waits for one, although its checkpointer is suspended when the promotion begins', async () => {
   const standby = await standbyOfThree()
-  const pid = await freezeCheckpointer(standby)
+  const checkpointer = await freezeCheckpointer(standby)
   try {
     await standby.configuration.setSynchronousStandbyNames('other', never)
-    await standby.lifecycle.promote(LIMIT_MS, never)
+    await Promise.all([standby.lifecycle.promote(LIMIT_MS, never), checkpointer.letPromotionEnd()])
     await observe(standby)
     assert.equal(await commit(standby), 'waits')
   } finally {
-    process.kill(pid, 'SIGCONT')
+    checkpointer.resume()
   }
 })
 
 test('while a suspended checkpointer keeps commits waiting despite an empty synchronous_standby_names, the agent releases them, and stops doing so when it names a standby or the checkpointer resumes', async () => {
   const lone = await standbyOfThree()
-  const pid = await freezeCheckpointer(lone)
+  // Where a promotion needs the checkpointer, only a server that is a primary already can get into this state.
+  if (await promotionAwaitsCheckpointer(lone.ask)) {
+    await lone.configuration.setSynchronousStandbyNames('other', never)
+    await lone.lifecycle.promote(LIMIT_MS, never)
+    await lone.ask('CHECKPOINT')
+  }
+  const checkpointer = await freezeCheckpointer(lone)
   try {
     lone.configuration.expectStandbys(false)
     await lone.configuration.setSynchronousStandbyNames(null, never)
@@ -227,7 +237,7 @@ test('while a suspended checkpointer keeps commits waiting despite an empty sync
     await observe(lone)
     await until(async () => Boolean(await lone.ask("SELECT to_regclass('public.orders')")), 'the release', LIMIT_MS)
   } finally {
-    process.kill(pid, 'SIGCONT')
+    checkpointer.resume()
   }
   await until(async () => !(await hasReceiver(lone)), 'the receiver has ended', LIMIT_MS)
   await until(async () => !(await mainFile(lone)).includes('include_if_exists'), 'the line has gone', LIMIT_MS)
@@ -278,12 +288,12 @@ test('a standby that the agent has not started gets the placeholder without a re
   }
 
   await standby.ask('CHECKPOINT')
-  const pid = await freezeCheckpointer(standby)
+  const checkpointer = await freezeCheckpointer(standby)
   try {
     await standby.configuration.setSynchronousStandbyNames('other', never)
-    await standby.lifecycle.promote(LIMIT_MS, never)
+    await Promise.all([standby.lifecycle.promote(LIMIT_MS, never), checkpointer.letPromotionEnd()])
     assert.equal(await commit(standby), 'waits')
   } finally {
-    process.kill(pid, 'SIGCONT')
+    checkpointer.resume()
   }
 })
