@@ -218,8 +218,8 @@ async function compare(
       await scenarios[0]?.prepare?.(bench)
     }
     // Only the scenario `bootstrap` times the start of a cluster. Otherwise the clusters start at once, since a start is mostly waiting.
-    if (names(scenarios).includes('bootstrap')) for (const bench of benches) await bench.start()
-    else await allOf(benches.map((bench) => bench.start()))
+    if (names(scenarios).includes('bootstrap')) for (const bench of benches) await start(bench)
+    else await allOf(benches.map(start))
     if (sideBySide !== null) {
       const queues = new Map(each.map((options) => [options, [...turns]]))
       await allOf(
@@ -237,6 +237,15 @@ async function compare(
     over.abort()
     await close()
   }
+}
+
+/** The cluster's logs are deleted with it, so a failed start prints them. */
+async function start(bench: Bench): Promise<void> {
+  const logged = watchLogs(bench.cluster.members)
+  await bench.start().catch((error: unknown) => {
+    process.stdout.write(logged())
+    throw new Error(`the cluster of ${bench.options.agent} did not start: ${messageOf(error)}`)
+  })
 }
 
 /** Waits for all of them even if one fails, so that none starts a process after the clusters were removed. */
