@@ -93,7 +93,7 @@ const TERMS: Readonly<Record<string, string>> = {
     'Half of the runs have `pgbench -N` at 200 transactions a second. A third have short queries on each standby, and a third have a transaction there that blocks replay. In a third, 2 % of the packets between the hosts are dropped.',
   'plain cluster': 'Three members with asynchronous replication and without TLS, in place of the files of `init`.',
   router: 'One more client writes through PgBouncer, which is configured as `matriarch router print` prints it.',
-  rest: "All agents' clusters are watched at the same time, from 40 s after their start. An agent's memory [grows afterwards](soak.md).",
+  rest: "All agents' clusters are watched at the same time, from 40 s after their start. An agent's memory [grows afterwards](soak.md). On the quick start's cluster, Matriarch's figures include the built-in Raft, and Patroni's do not include etcd.",
 }
 
 export function page(runs: readonly Run[]): string {
