@@ -212,7 +212,7 @@ test('without strict mode, the first commit of a promoted standby that expects o
 test('while a suspended checkpointer keeps commits waiting despite an empty synchronous_standby_names, the agent releases them, and stops doing so when it names a standby or the checkpointer resumes', async () => {
   const lone = await standbyOfThree()
   // Where a promotion needs the checkpointer, only a server that is a primary already can get into this state.
-  if (await promotionAwaitsCheckpointer(lone.ask)) {
+  if (await promotionAwaitsCheckpointer((sql) => lone.ask(sql))) {
     await lone.configuration.setSynchronousStandbyNames('other', never)
     await lone.lifecycle.promote(LIMIT_MS, never)
     await lone.ask('CHECKPOINT')

@@ -37,7 +37,7 @@ async function primaryWithOrders(): Promise<TestMember> {
 
 /** Promotes a server that has been restarted as a standby, and crashes it before its first checkpoint. */
 async function crashAfterPromotion(member: TestMember, meanwhile: () => Promise<unknown>): Promise<void> {
-  const release = await preventCheckpoints(member.ask, member.dataDir)
+  const release = await preventCheckpoints((sql) => member.ask(sql), member.dataDir)
   try {
     assert.equal(await member.lifecycle.promote(30_000, never), 'promoted')
     await meanwhile()

@@ -90,7 +90,7 @@ test('a rewind from a remote source is postponed until that source has a checkpo
   const current = await herd.replicaOf(old, 'node-2')
   const standbyCluster = { host: '127.0.0.1', port: String(current.port) }
   const remote = { kind: 'remote', name: 'remote_member', standbyCluster } as Upstream
-  const release = await preventCheckpoints(current.ask, current.dataDir)
+  const release = await preventCheckpoints((sql) => current.ask(sql), current.dataDir)
   try {
     assert.equal(await current.lifecycle.promote(30_000, never), 'promoted')
     await old.ask('CREATE TABLE public.lost (i int)')
@@ -232,7 +232,7 @@ test('6.5 a primary that crashed before its first checkpoint, and was restarted 
   await first.lifecycle.stop({ mode: 'fast', checkpoint: false, limitMs: null }, never)
   await old.ask('ALTER SYSTEM SET restart_after_crash = off')
   await old.ask('SELECT pg_reload_conf()')
-  const release = await preventCheckpoints(old.ask, old.dataDir)
+  const release = await preventCheckpoints((sql) => old.ask(sql), old.dataDir)
   try {
     assert.equal(await old.lifecycle.promote(30_000, never), 'promoted')
     await old.ask('CREATE TABLE public.shared AS SELECT 1 AS i')
