@@ -7,9 +7,9 @@ import { readPeerStatus } from '../peers/status.ts'
 import type { Insight, RaftGroup } from '../ports/insight.ts'
 import { processStat } from '../postgres/processes/process-table.ts'
 import type { ActivityWatch } from './activity.ts'
-import type { Disks } from './disks.ts'
-import type { LostMembers } from './lost-members.ts'
 import type { StoreProbe } from './store-probe.ts'
+import type { Disks } from './tasks/disks.ts'
+import type { LostMembers } from './tasks/lost-members.ts'
 
 interface InsightParts {
   readonly disks: Disks

@@ -27,14 +27,14 @@ import { processStat } from '../postgres/processes/process-table.ts'
 import { systemClock as clock } from '../system/clock.ts'
 import { systemRandom as random } from '../system/random.ts'
 import { ActivityWatch } from './activity.ts'
-import { defectsIn } from './checkup.ts'
-import { Disks } from './disks.ts'
 import { hasGuard } from './guard.ts'
 import { Host } from './host.ts'
 import { oldData } from './installed-postgres.ts'
-import { LostMembers } from './lost-members.ts'
 import { connectPeers } from './member-peers.ts'
 import { place } from './settings-source.ts'
+import { defectsIn } from './tasks/checkup.ts'
+import { Disks } from './tasks/disks.ts'
+import { LostMembers } from './tasks/lost-members.ts'
 
 const PORT_OFFSET = 1000
 const REPORT_MS = 10_000

@@ -1,4 +1,4 @@
-import { LostMembers } from '../../../src/agent/lost-members.ts'
+import { LostMembers } from '../../../src/agent/tasks/lost-members.ts'
 import { KEYS } from '../../../src/cluster/keys/view.ts'
 import { mergedEvents } from '../../../src/diagnostics/incidents/events.ts'
 import { findStories } from '../../../src/diagnostics/incidents/stories.ts'

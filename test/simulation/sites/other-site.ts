@@ -3,7 +3,7 @@
  * simulated DBA then ends the incident, knowing only the advice of `status` and whether the lost site can return.
  */
 import assert from 'node:assert/strict'
-import { OtherSite } from '../../../src/agent/other-site.ts'
+import { OtherSite } from '../../../src/agent/tasks/other-site.ts'
 import type { Problem, Way } from '../../../src/cluster/reports/problem.ts'
 import { Fields } from '../../../src/diagnostics/status/fields.ts'
 import { otherSiteDocument, readOtherSiteReport } from '../../../src/diagnostics/status/other-site-report.ts'

@@ -1,12 +1,12 @@
 import { randomUUID } from 'node:crypto'
-import { witnessAddress } from '../cluster/keys/peer-lease.ts'
-import { inOneLine } from '../cluster/text/values.ts'
-import type { Config } from '../config/types.ts'
-import type { PeerLeasePorts } from '../ha/fast-failover/context.ts'
-import type { PeerGuard } from '../ports/peer-lease.ts'
-import { hasGuard } from './guard.ts'
-import type { AgentParts } from './parts.ts'
-import type { VirtualAddress } from './routing/virtual-address.ts'
+import { witnessAddress } from '../../cluster/keys/peer-lease.ts'
+import { inOneLine } from '../../cluster/text/values.ts'
+import type { Config } from '../../config/types.ts'
+import type { PeerLeasePorts } from '../../ha/fast-failover/context.ts'
+import type { PeerGuard } from '../../ports/peer-lease.ts'
+import { hasGuard } from '../guard.ts'
+import type { AgentParts } from '../parts.ts'
+import type { VirtualAddress } from '../routing/virtual-address.ts'
 
 const TICKET = /^[\da-f-]{36}$/
 

@@ -1,11 +1,11 @@
-import { type PartnerSite, parsePartnerSite, type ServerAddress, serversOf } from '../cluster/partner-site.ts'
-import { OtherSiteWatch, type OwnEnd } from '../diagnostics/status/other-site-watch.ts'
-import { isLeader } from '../ha/lock/lease.ts'
-import type { Ha } from '../ha/world.ts'
-import { withBudget } from '../ports/clock.ts'
-import type { OtherSiteReport, SiteServers } from '../ports/other-site.ts'
-import type { Observation } from '../ports/postgres-sql.ts'
-import type { Job, TaskOutcome } from '../ports/scheduler.ts'
+import { type PartnerSite, parsePartnerSite, type ServerAddress, serversOf } from '../../cluster/partner-site.ts'
+import { OtherSiteWatch, type OwnEnd } from '../../diagnostics/status/other-site-watch.ts'
+import { isLeader } from '../../ha/lock/lease.ts'
+import type { Ha } from '../../ha/world.ts'
+import { withBudget } from '../../ports/clock.ts'
+import type { OtherSiteReport, SiteServers } from '../../ports/other-site.ts'
+import type { Observation } from '../../ports/postgres-sql.ts'
+import type { Job, TaskOutcome } from '../../ports/scheduler.ts'
 
 /**
  * The pause between two queries of the other site. They do not wait for a cycle, because a standby leader's cycles are slow just when the other

@@ -1,12 +1,12 @@
-import type { Member } from '../cluster/keys/member.ts'
-import { type ClusterView, EMPTY_VIEW, lockOwner, memberNamed } from '../cluster/keys/view.ts'
-import { type Addresses, authority, isElsewhere } from '../cluster/namesake.ts'
-import { isObject, parseJson } from '../cluster/text/json.ts'
-import { elapsedMs, type Instant } from '../cluster/time.ts'
-import type { Ha } from '../ha/world.ts'
-import type { Budget, Clock } from '../ports/clock.ts'
-import type { Insight, StrayPrimary } from '../ports/insight.ts'
-import type { ServerRole } from '../ports/postgres-recovery.ts'
+import type { Member } from '../../cluster/keys/member.ts'
+import { type ClusterView, EMPTY_VIEW, lockOwner, memberNamed } from '../../cluster/keys/view.ts'
+import { type Addresses, authority, isElsewhere } from '../../cluster/namesake.ts'
+import { isObject, parseJson } from '../../cluster/text/json.ts'
+import { elapsedMs, type Instant } from '../../cluster/time.ts'
+import type { Ha } from '../../ha/world.ts'
+import type { Budget, Clock } from '../../ports/clock.ts'
+import type { Insight, StrayPrimary } from '../../ports/insight.ts'
+import type { ServerRole } from '../../ports/postgres-recovery.ts'
 
 /** An entry expires this long after the DCS or the server last reported it as a primary. Later, another server may have its address. */
 const REMEMBERED_MS = 600_000

@@ -1,8 +1,8 @@
-import { printUtcSeconds } from '../cluster/text/timestamp.ts'
-import { elapsedMs, type Instant } from '../cluster/time.ts'
-import { NO_CRASHES, seenRunning } from '../ha/progress/crashes.ts'
-import { type Ha, saw } from '../ha/world.ts'
-import type { Observation } from '../ports/postgres-sql.ts'
+import { printUtcSeconds } from '../../cluster/text/timestamp.ts'
+import { elapsedMs, type Instant } from '../../cluster/time.ts'
+import { NO_CRASHES, seenRunning } from '../../ha/progress/crashes.ts'
+import { type Ha, saw } from '../../ha/world.ts'
+import type { Observation } from '../../ports/postgres-sql.ts'
 
 /**
  * How long a crash stays reported. A crash needs no manual action, so this is below the 5 minutes after which the example Prometheus alert

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { parseMember } from '../cluster/keys/member.ts'
-import { version } from '../cluster/keys/stored.ts'
-import { lsn } from '../cluster/wal/lsn.ts'
+import { parseMember } from '../../cluster/keys/member.ts'
+import { version } from '../../cluster/keys/stored.ts'
+import { lsn } from '../../cluster/wal/lsn.ts'
 import { waitsBeyond } from './torn-record.ts'
 
 const SEGMENT = 2 ** 24

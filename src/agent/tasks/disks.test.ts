@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { reasonsOf } from '../cluster/reports/problem-reason.ts'
+import { reasonsOf } from '../../cluster/reports/problem-reason.ts'
 import { diskProblem, inodeLack } from './disks.ts'
 
 test('a lack of inodes is reported only for a file system that limits their number', () => {

@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { EMPTY_VIEW } from '../cluster/keys/view.ts'
-import type { JournalEvent } from '../cluster/reports/journal-event.ts'
-import { clusterSettings, DEFAULT_TIMING } from '../cluster/settings/settings.ts'
-import { timeline } from '../cluster/wal/timeline.ts'
-import type { CommitSettings } from '../ports/postgres-sql.ts'
+import { EMPTY_VIEW } from '../../cluster/keys/view.ts'
+import type { JournalEvent } from '../../cluster/reports/journal-event.ts'
+import { clusterSettings, DEFAULT_TIMING } from '../../cluster/settings/settings.ts'
+import { timeline } from '../../cluster/wal/timeline.ts'
+import type { CommitSettings } from '../../ports/postgres-sql.ts'
 import { CommitWaits } from './commit-waits.ts'
 
 test('the journal gets one entry whenever commits begin or cease to wait for a standby, and none in an asynchronous cluster', async () => {

@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { ManualClock } from '../api/testing/clocks.ts'
-import { HEALTHY_KEYS, viewOf } from '../api/testing/fake-agent.ts'
-import { MemberProblems } from '../cluster/reports/member-problem.ts'
-import type { MemberReply } from '../ports/insight.ts'
-import { Scheduler } from '../ports/scheduler.ts'
+import { ManualClock } from '../../api/testing/clocks.ts'
+import { HEALTHY_KEYS, viewOf } from '../../api/testing/fake-agent.ts'
+import { MemberProblems } from '../../cluster/reports/member-problem.ts'
+import type { MemberReply } from '../../ports/insight.ts'
+import { Scheduler } from '../../ports/scheduler.ts'
 import { Warming, type WarmingFacts, warmingFacts } from './warming.ts'
 
 const EMPTY: MemberReply = { kind: 'answered', status: 200, body: '{"block_size": 8192, "blocks": 0, "files": []}' }

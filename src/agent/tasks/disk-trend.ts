@@ -1,4 +1,4 @@
-import { elapsedMs, type Instant } from '../cluster/time.ts'
+import { elapsedMs, type Instant } from '../../cluster/time.ts'
 
 const MINUTE_MS = 60_000
 

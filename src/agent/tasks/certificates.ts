@@ -1,25 +1,25 @@
-import type { MemberProblems } from '../cluster/reports/member-problem.ts'
-import { errorText } from '../cluster/text/error-text.ts'
-import type { JsonObject } from '../cluster/text/json.ts'
-import { unfinishedRotation } from '../config/tls/ca-rotation.ts'
+import type { MemberProblems } from '../../cluster/reports/member-problem.ts'
+import { errorText } from '../../cluster/text/error-text.ts'
+import type { JsonObject } from '../../cluster/text/json.ts'
+import { unfinishedRotation } from '../../config/tls/ca-rotation.ts'
 import {
   changeHostCertificates,
   hostTls,
   OTHER_LAYOUT,
   readHostCertificates,
   readOrNull,
-} from '../config/tls/certificate-change.ts'
+} from '../../config/tls/certificate-change.ts'
 import {
   type CertificateUse,
   certificateUses,
   type FileTexts,
   judgeCertificates,
   readCertificateFiles,
-} from '../config/tls/certificates.ts'
-import { Mutex } from '../ha/mutex.ts'
-import type { CertificateApi, CertificateChange, HostCertificates } from '../ports/certificates.ts'
-import { type Clock, pollUntil } from '../ports/clock.ts'
-import type { Log } from '../ports/log.ts'
+} from '../../config/tls/certificates.ts'
+import { Mutex } from '../../ha/mutex.ts'
+import type { CertificateApi, CertificateChange, HostCertificates } from '../../ports/certificates.ts'
+import { type Clock, pollUntil } from '../../ports/clock.ts'
+import type { Log } from '../../ports/log.ts'
 
 interface Parts {
   readonly document: () => JsonObject

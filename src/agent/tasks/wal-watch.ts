@@ -1,7 +1,7 @@
-import { EMPTY_VIEW } from '../cluster/keys/view.ts'
-import type { LongActionKind } from '../cluster/reports/long-action.ts'
-import type { Ha } from '../ha/world.ts'
-import type { WalWatch } from '../postgres/wal-space/keeper.ts'
+import { EMPTY_VIEW } from '../../cluster/keys/view.ts'
+import type { LongActionKind } from '../../cluster/reports/long-action.ts'
+import type { Ha } from '../../ha/world.ts'
+import type { WalWatch } from '../../postgres/wal-space/keeper.ts'
 
 const STARTS: readonly LongActionKind[] = ['start-primary', 'start-replica', 'start-after-demotion', 'promote']
 

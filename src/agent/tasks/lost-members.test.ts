@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { version } from '../cluster/keys/stored.ts'
-import { viewFromKeys } from '../cluster/keys/view.ts'
-import type { Instant } from '../cluster/time.ts'
+import { version } from '../../cluster/keys/stored.ts'
+import { viewFromKeys } from '../../cluster/keys/view.ts'
+import type { Instant } from '../../cluster/time.ts'
 import { LostMembers } from './lost-members.ts'
 
 /** Feeds in a view every 2 s, with the WAL position of each member that has a key. Returns each lost member with its seconds of absence. */

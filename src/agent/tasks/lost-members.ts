@@ -1,8 +1,8 @@
-import { type MemberData, raftAddressOf } from '../cluster/keys/member.ts'
-import { type ClusterView, memberNamed } from '../cluster/keys/view.ts'
-import type { ClusterSettings } from '../cluster/settings/settings.ts'
-import { elapsedMs, type Instant, LONG_AGO } from '../cluster/time.ts'
-import type { LostMember, RaftGroup } from '../ports/insight.ts'
+import { type MemberData, raftAddressOf } from '../../cluster/keys/member.ts'
+import { type ClusterView, memberNamed } from '../../cluster/keys/view.ts'
+import type { ClusterSettings } from '../../cluster/settings/settings.ts'
+import { elapsedMs, type Instant, LONG_AGO } from '../../cluster/time.ts'
+import type { LostMember, RaftGroup } from '../../ports/insight.ts'
 
 /** A member that has been gone for longer is assumed to have been removed on purpose. */
 const REMEMBERED_MS = 24 * 3_600_000

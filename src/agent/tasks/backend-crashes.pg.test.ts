@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict'
 import { existsSync } from 'node:fs'
 import { after, before, test } from 'node:test'
-import { Herd, until } from '../../test/support/pair.ts'
-import { leaveRoot } from '../../test/support/postgres.ts'
-import { type Instant, later } from '../cluster/time.ts'
-import type { Ha } from '../ha/world.ts'
-import type { Observation } from '../ports/postgres-sql.ts'
+import { Herd, until } from '../../../test/support/pair.ts'
+import { leaveRoot } from '../../../test/support/postgres.ts'
+import { type Instant, later } from '../../cluster/time.ts'
+import type { Ha } from '../../ha/world.ts'
+import type { Observation } from '../../ports/postgres-sql.ts'
 import { BackendCrashes } from './backend-crashes.ts'
 
 const never = new AbortController().signal

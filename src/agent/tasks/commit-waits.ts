@@ -1,7 +1,7 @@
-import { syncMode } from '../cluster/settings/settings.ts'
-import { doCommitsWait } from '../diagnostics/status/commit-safety.ts'
-import { type Ha, saw } from '../ha/world.ts'
-import type { Observation } from '../ports/postgres-sql.ts'
+import { syncMode } from '../../cluster/settings/settings.ts'
+import { doCommitsWait } from '../../diagnostics/status/commit-safety.ts'
+import { type Ha, saw } from '../../ha/world.ts'
+import type { Observation } from '../../ports/postgres-sql.ts'
 
 type Scope = Pick<Ha, 'memory' | 'sql' | 'journal'>
 

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import type { JsonObject } from '../cluster/text/json.ts'
+import type { JsonObject } from '../../cluster/text/json.ts'
 import { archivingConflict } from './backup-storage.ts'
 
 const FILE = '/var/lib/matriarch/pgbackrest-orders.conf'

@@ -2,8 +2,8 @@ import assert from 'node:assert/strict'
 import { once } from 'node:events'
 import { type AddressInfo, createServer } from 'node:net'
 import { test } from 'node:test'
-import { Scene } from '../ha/testing/scene.ts'
-import type { MemberReply } from '../ports/insight.ts'
+import { Scene } from '../../ha/testing/scene.ts'
+import type { MemberReply } from '../../ports/insight.ts'
 import { PeerPorts } from './peer-ports.ts'
 
 test('a standby reports the REST and PostgreSQL ports of other standbys that it cannot reach, until they can be reached again', async (t) => {

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { version } from '../cluster/keys/stored.ts'
-import { type ClusterView, viewFromKeys } from '../cluster/keys/view.ts'
-import type { Instant } from '../cluster/time.ts'
-import type { Budget, Clock } from '../ports/clock.ts'
+import { version } from '../../cluster/keys/stored.ts'
+import { type ClusterView, viewFromKeys } from '../../cluster/keys/view.ts'
+import type { Instant } from '../../cluster/time.ts'
+import type { Budget, Clock } from '../../ports/clock.ts'
 import { FormerPrimaries } from './former-primaries.ts'
 
 const CLUSTER = '7000000000000000001'

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import type { Instant } from '../cluster/time.ts'
+import type { Instant } from '../../cluster/time.ts'
 import { DiskTrend, RETAINED } from './disk-trend.ts'
 
 const HOUR_MS = 3_600_000
