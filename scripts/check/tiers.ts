@@ -97,6 +97,7 @@ export const TABLE: readonly Row[] = [
     ],
     except: ['**.pg', '**.etcd', '**.consul', '**.kubernetes', '**.zookeeper', ...ONLY_WITH_TOOLS, ...INTERRUPTIONS],
   },
+  { suite: 'sim', tier: 'long', files: ['test/simulation/long/**', 'test/simulation/**/long/**'], except: ['**.pg'] },
   { suite: 'sim', tier: 'default', files: SHORT_SIMULATIONS, except: ['**.pg'] },
   { suite: 'raft', tier: 'default', files: [LIFE], needs: ['ports', 'PostgreSQL'], dcs: 'raft' },
 
