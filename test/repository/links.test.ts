@@ -1,8 +1,7 @@
-// Links into the manual from outside it: those that a release has published, and those in messages and examples.
+// Links into the manual from outside it: those that programs, examples, charts and alerts print, today or in a release.
 import assert from 'node:assert/strict'
 import { execFileSync } from 'node:child_process'
 import { existsSync, readFileSync } from 'node:fs'
-import { dirname, join } from 'node:path'
 import { test } from 'node:test'
 import { PREVIOUS_RELEASE } from '../harness/checkouts.ts'
 import { anchorOf, anchorsOf, hasMoved, sectionsOf } from './anchors.ts'
@@ -11,58 +10,65 @@ const git = (...words: readonly string[]): string => execFileSync('git', words, 
 const lines = (text: string): readonly string[] => text.split('\n').filter((line) => line !== '')
 const read = (file: string): string => (existsSync(file) ? readFileSync(file, 'utf8') : '')
 
-/** @returns the text to which the link right after this anchor leads, or `null` if no link follows it */
-function forwardedText(file: string, anchor: string): string | null {
-  const pattern = new RegExp(`<a id="${anchor}"></a>(?:<a id="[^"]+"></a>)*\\[[^\\]]+\\]\\(([^)#]+)#?([^)]*)\\)`)
-  const [, path, heading] = pattern.exec(read(file)) ?? []
-  if (path === undefined) return null
-  const page = read(join(dirname(file), path))
-  return heading ? (sectionsOf(page).get(heading) ?? '') : page
+const RELEASES = ['9bc3db8', 'fee2955', '3666aeb3', '8b1bd0d3', 'ea989bc5', 'e199cc96', '09daf1b5']
+const SHIPPED = ['src', 'bin', 'demo', 'ansible', 'charts', 'examples', 'packaging', 'fence', 'extension']
+const SOURCE_COMMENT = /^\s*(\/\/|\/?\*)/
+
+interface Citation {
+  readonly file: string
+  readonly anchor: string | undefined
+  /** A heading that a message quotes. A reader looks for these words, so an invisible anchor cannot replace them. */
+  readonly title: string | undefined
 }
 
-/**
- * The share of the released section's words of five or more letters that also occur in the present text. It stays high if the section was
- * only edited, and is low if a link leads to an unrelated section.
- */
-function shareKept(released: string, present: string): number {
-  const wordsOf = (text: string): ReadonlySet<string> => new Set(text.toLowerCase().match(/\w{5,}/g))
-  const [before, now] = [wordsOf(released), wordsOf(present)]
-  return [...before].filter((word) => now.has(word)).length / before.size
+/** A message names a page by its path. The remedy of a problem is a Markdown link, which is printed with `docs/` before it. */
+function citationsIn(line: string): readonly Citation[] {
+  const pattern = /(?:"([^"]+)" (?:in|of) )?(?:\bdocs\/|\]\(|begin with )(\w[\w/-]*\.md)(?:#([\w-]+))?/g
+  const text = line.replaceAll('](#', '](problems.md#')
+  return [...text.matchAll(pattern)].map(([, title, page, anchor]) => ({ file: `docs/${page}`, anchor, title }))
 }
 
-test('every page and anchor in the documents of the last release still exists, or links to the place to which its text has moved', () => {
-  const files = lines(git('ls-tree', '-r', '--name-only', PREVIOUS_RELEASE, 'README.md', 'CONTRIBUTING.md', 'docs'))
-  assert.ok(files.length > 50, `only ${files.length} files were found`)
-  const lost = files.filter((file) => !existsSync(file))
-  for (const file of files.filter((name) => name.endsWith('.md'))) {
-    const released = git('show', `${PREVIOUS_RELEASE}:${file}`)
-    const [sections, present] = [sectionsOf(released), anchorsOf(read(file))]
-    for (const anchor of anchorsOf(released)) {
-      const [section, text] = [sections.get(anchor), forwardedText(file, anchor)]
-      if (!present.has(anchor)) lost.push(`${file}#${anchor} is gone`)
-      else if (text === null && hasMoved(read(file))) lost.push(`${file}#${anchor} leads nowhere`)
-      else if (text !== null && section && !hasMoved(released) && shareKept(section, text) < 0.5)
-        lost.push(`${file}#${anchor} leads to another text`)
-    }
-  }
-  assert.deepEqual(lost, [])
+function isBroken({ file, anchor, title }: Citation): boolean {
+  if (title) return !sectionsOf(read(file)).has(anchorOf(title))
+  return !existsSync(file) || (anchor !== undefined && !anchorsOf(read(file)).has(anchor))
+}
+
+const linesOf = (commits: readonly string[], paths: readonly string[]): readonly string[] => [
+  ...new Set(lines(git('grep', '-hIF', '-e', '.md', '-e', '](#', ...commits, '--', ...paths, ':!*.test.ts', ':!*.md'))),
+]
+const released = linesOf([...RELEASES, PREVIOUS_RELEASE], SHIPPED)
+  .filter((line) => !SOURCE_COMMENT.test(line))
+  .flatMap(citationsIn)
+
+test('every page, anchor and heading that a released program, example, chart or alert prints still exists', () => {
+  assert.ok(released.length > 100, `only ${released.length} citations were found`)
+  assert.deepEqual(released.filter(isBroken), [])
 })
 
-/** The two ways in which a message cites a section of the manual: the page's path with an anchor, or a heading in quotes before the path. */
-const CITATION = `("[^"]+" (in|of) )?\\bdocs/[a-z/-]+\\.md(#[a-z0-9_-]+)?`
-const CITING = ['src', 'ansible', 'charts', 'examples', 'packaging', 'scripts', 'bench', '.github', ':!*.test.ts']
+test('every page, anchor and heading that the sources cite exists', () => {
+  // The benchmarks also write links between their own pages, which are not in the manual.
+  const tools = linesOf([], ['scripts', 'bench', '.github']).map((line) => line.replaceAll('](', ' '))
+  const citations = [...linesOf([], SHIPPED), ...tools].flatMap(citationsIn)
+  assert.ok(citations.length > 100, `only ${citations.length} citations were found`)
+  assert.deepEqual(citations.filter(isBroken), [])
+})
 
-for (const [whose, commit] of Object.entries({ 'the sources': [], 'the last release': [PREVIOUS_RELEASE] }))
-  test(`every page and heading that the messages and examples of ${whose} cite exists`, () => {
-    const citations = lines(git('grep', '-hoIE', CITATION, ...commit, '--', ...CITING))
-    assert.ok(citations.length > 50, `only ${citations.length} citations were found`)
-    const broken = citations.filter((citation) => {
-      const [, title, file = '', anchor] = /^(?:"(.+)" \w+ )?([^#]+)#?(.*)$/.exec(citation) ?? []
-      if (title) return !sectionsOf(read(file)).has(anchorOf(title))
-      return !existsSync(file) || (anchor && !anchorsOf(read(file)).has(anchor))
-    })
-    assert.deepEqual(broken, [])
-  })
+test('a missing page, anchor or heading is noticed in each form of citation', () => {
+  const verdicts = (line: string): readonly boolean[] => citationsIn(line).map(isBroken)
+  assert.deepEqual(verdicts('see docs/gone.md or file:///opt/matriarch/docs/raft.md'), [true, false])
+  assert.deepEqual(verdicts('docs/raft.md#gone, docs/raft.md#a-reverted-disk'), [true, false])
+  assert.deepEqual(verdicts('[a](gone.md), [b](raft.md#gone), [c](raft.md#a-reverted-disk)'), [true, true, false])
+  assert.deepEqual(verdicts('[a](#gone), [b](#before-you-reinitialize)'), [true, false])
+  assert.deepEqual(verdicts('"Gone" in docs/raft.md, "A reverted disk" in docs/raft.md'), [true, false])
+})
+
+test('a page that only forwards to another exists only if a release prints its path', () => {
+  const stubs = lines(git('ls-files', 'docs/*.md')).filter((page) => hasMoved(read(page)))
+  assert.deepEqual(
+    stubs.filter((page) => !released.some(({ file }) => file === page)),
+    [],
+  )
+})
 
 test('every file of the repository that a page names in backticks exists', () => {
   const path = /`((?:src|test|bench|scripts|docs|examples|packaging|charts|ansible|site)\/[\w./-]+)`/g

@@ -39,7 +39,7 @@ export const GENERATED_FILES: readonly GeneratedFile[] = [
     path: 'docs/configuration.md',
     make: (current) => `${current.split(MARK)[0]}${MARK}\n${configurationReference()}`,
   },
-  page('docs/rules.md', rulesReference),
+  page('docs/development/rules.md', rulesReference),
   page('docs/development/situations.md', situationsReference),
   page('docs/cli.md', cliReference),
   page('docs/rest-api.md', restReference),
