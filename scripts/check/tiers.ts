@@ -57,7 +57,7 @@ export const WITH_TOOLS = [
   'test/repository/shell',
 ]
 
-/** These take a few seconds each. The other simulations run with `--servers`, which keeps ./check short. */
+/** These take a few seconds each. Most other simulations run with `--servers`, which keeps ./check short. */
 export const SHORT_SIMULATIONS = [
   'test/simulation/checks/checks',
   'test/simulation/engine/*',
@@ -66,6 +66,15 @@ export const SHORT_SIMULATIONS = [
   'test/simulation/regressions/deadlines',
   'test/simulation/store/namesakes',
   'test/simulation/store/tree',
+]
+
+/** Mutants show that the simulator finds a planted fault, and the museum replays known incidents. Most of these files take minutes. */
+const LONG_SIMULATIONS = [
+  'test/simulation/long/**',
+  'test/simulation/**/long/**',
+  'test/simulation/**mutants',
+  'test/simulation/raft/mutants/*',
+  'test/simulation/regressions/museum',
 ]
 
 export const TABLE: readonly Row[] = [
@@ -97,7 +106,7 @@ export const TABLE: readonly Row[] = [
     ],
     except: ['**.pg', '**.etcd', '**.consul', '**.kubernetes', '**.zookeeper', ...ONLY_WITH_TOOLS, ...INTERRUPTIONS],
   },
-  { suite: 'sim', tier: 'long', files: ['test/simulation/long/**', 'test/simulation/**/long/**'], except: ['**.pg'] },
+  { suite: 'sim', tier: 'long', files: LONG_SIMULATIONS, except: ['**.pg'] },
   { suite: 'sim', tier: 'default', files: SHORT_SIMULATIONS, except: ['**.pg'] },
   { suite: 'raft', tier: 'default', files: [LIFE], needs: ['ports', 'PostgreSQL'], dcs: 'raft' },
 
@@ -190,7 +199,7 @@ export const TABLE: readonly Row[] = [
     files: ['packaging/long/*'],
     needs: ['root', 'tools', 'package contents', 'yum tools', 'Kubernetes'],
   },
-  { suite: 'packages', tier: 'servers', files: ['packaging/**'], needs: ['tools', 'package contents'] },
+  { suite: 'packages', tier: 'long', files: ['packaging/**'], needs: ['tools', 'package contents'] },
   { suite: 'upgrade', tier: 'servers', files: ['test/upgrade/*'], needs: UPGRADE, dcs: 'etcd3' },
   {
     // The machine's pgBackRest may not know the newer PostgreSQL.
@@ -221,6 +230,12 @@ export const TABLE: readonly Row[] = [
     files: ['test/installation/quick-start'],
     needs: [...HOSTS, 'Debian updates'],
   },
+  {
+    suite: 'installation',
+    tier: 'long',
+    files: ['test/installation/image-backups', 'test/installation/image-volume'],
+    needs: HOSTS,
+  },
   { suite: 'installation', tier: 'servers', files: ['test/installation/*'], needs: HOSTS },
   {
     suite: 'installation',
@@ -249,7 +264,7 @@ export const TABLE: readonly Row[] = [
     files: ['test/installation/image', 'test/installation/image-volume'],
     needs: NEWER_HOSTS,
   },
-  { suite: 'site', tier: 'servers', files: ['test/site/*'], needs: ['tools', 'site generator'] },
+  { suite: 'site', tier: 'long', files: ['test/site/*'], needs: ['tools', 'site generator'] },
   { suite: 'ansible', tier: 'long', files: ['test/ansible/**'], needs: ['tools', 'Ansible'] },
   { suite: 'aws', tier: 'long', files: ['test/aws/**'], needs: ['tools', 'cfn-lint'] },
   {

@@ -34,6 +34,7 @@ test('a new test file gets its tier from its name and folder', () => {
     'src/new/x.etcd': ['servers store'],
     'test/simulation/new/x': ['servers sim'],
     'test/simulation/new/x.pg': ['servers pg'],
+    'test/simulation/new/x-mutants': ['long sim'],
     'test/simulation/long/x': ['long sim'],
     'test/simulation/pg/long/x': ['long sim'],
     'test/acceptance/x': ['servers acceptance'],
