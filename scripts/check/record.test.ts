@@ -25,6 +25,8 @@ const JOBS = [ONE, TWO, STATIC, COMMAND]
 const PASSED = { counts: { ...NONE, passed: 2 }, isFinished: true }
 const FAILED = { counts: { ...NONE, passed: 1, failed: 1 }, isFinished: true }
 const FILES = {
+  '.gitignore': readFileSync('.gitignore', 'utf8'),
+  '.build/all/main.js': '',
   'src/agent.ts': '',
   'src/agent.test.ts': '',
   'src/testing/fake.ts': '',
@@ -70,6 +72,12 @@ test('a copy of the checkout skips the files that have passed, but no static che
   cpSync(root, `${root}-copy`, { recursive: true })
   assert.deepEqual(passed(`${root}-copy`), [ONE, TWO])
   assert.deepEqual(passed(root, 'pg 16'), [])
+})
+
+test('git ignores the record, so that a fresh checkout skips no file', (t) => {
+  const root = checkout(t)
+  passAll(root)
+  assert.equal(execFileSync('git', ['status', '--porcelain'], { cwd: root, encoding: 'utf8' }), '')
 })
 
 test('a changed file resets only the results that rest on it', (t) => {

@@ -1,5 +1,5 @@
-// The record of `./check --all`: the last result of each test file, and the code on which it ran. The record is committed, so that another machine can
-// resume a run.
+// The record of `./check --all`: the last result of each test file, and the code on which it ran. Git ignores the record, because it does not know the
+// versions of the servers: a fresh checkout, as in the nightly run, must run everything.
 // Invariant: a file counts as passed only if it ran to its end without a failure or a skip, on the same product and with the same test code.
 import { existsSync, readFileSync, renameSync, writeFileSync } from 'node:fs'
 import type { Fingerprints } from './fingerprints.ts'
@@ -7,7 +7,7 @@ import type { Job } from './jobs.ts'
 import { label } from './report.ts'
 import type { Result } from './run.ts'
 
-export const RECORD = 'bench/results/check-all.tsv'
+export const RECORD = '.build/check-all.tsv'
 const COLUMNS = ['suite', 'tier', 'file', 'outcome', 'failures', 'seconds', 'commit', 'product', 'test'] as const
 
 /** `failures` counts the failed runs on this product and this test code. */
