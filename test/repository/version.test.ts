@@ -13,7 +13,8 @@ test('the program, the package files, the Helm chart and the documents all state
     'package-lock.json': all('package-lock.json', /"name": "matriarch",\s+"version": "(.*)"/g),
     'docs/installation.md': all('docs/installation.md', /`matriarch[a-z-]*[_-](\d+\.\d+\.\d+)/g),
     'Chart.yaml': all('charts/matriarch-operator/Chart.yaml', /^(?:version|appVersion): (.*)/gm),
-    'CHANGELOG.md': all('CHANGELOG.md', /^## (\S+)/gm).slice(0, 1),
+    // The pattern passes over a heading that is marked "(unreleased)".
+    'CHANGELOG.md': all('CHANGELOG.md', /^## (\S+)$/gm).slice(0, 1),
   }
   for (const [file, versions] of Object.entries(named)) assert.deepEqual([...new Set(versions)], [VERSION], file)
 })
