@@ -108,7 +108,7 @@ export function page(runs: readonly Run[]): string {
   ].filter((text) => text !== '')
   const used = Object.entries(TERMS).filter(([term]) => new RegExp(`\\b${term}\\b`).test(further.join()))
   return [
-    "# What each fault costs\n\nThese are the seconds without commits on the quick start's cluster, as median / worst, with the number of runs in brackets.\n",
+    "# What each fault costs\n\nThese are the seconds without commits on the quick start's cluster, as median / worst, with the number of runs in brackets.\nThis table is the reference for the time of a switchover. Other tables measure it under other conditions.\n",
     faultTable(rows),
     '## After a failover\n',
     afterwardsTable(rows),

@@ -74,7 +74,7 @@ export class Disk {
       await command(['umount', this.#path])
       this.#isMounted = false
       // The image is copied to a new loop device. A mount namespace that was created meanwhile keeps the old file system alive, and the two file
-      // systems must not share blocks.
+      // systems must not share blocks, or the lab itself damages the data. lab-power-loss.test.ts checks that on a PostgreSQL without an agent.
       const [former, formerImage, file] = [this.#device, this.#image, newImageName()]
       this.#image = openSync(file, 'wx', 0o600)
       this.#device = await command(['cp', '--sparse=always', `/proc/${process.pid}/fd/${formerImage}`, file])
