@@ -33,7 +33,7 @@ export async function stopClients({ sessions, newConnections }: Clients): Promis
 /** Stops the clients, and looks up their rows on the primary. */
 export async function account(
   clients: Clients,
-  primary: Member,
+  primary: Pick<Member, 'name' | 'server'>,
 ): Promise<{ readonly acknowledged: number; readonly lost: number; readonly hadTwoWriters: boolean }> {
   const [one, other] = await Promise.all([
     clients.sessions.findings(0, primary),

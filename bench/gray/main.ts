@@ -6,8 +6,9 @@ import { outageText } from './clients.ts'
 import { fastSoak } from './fast-soak.ts'
 import { hasComeTrue } from './forecast.ts'
 import { type Measurement, measure } from './measure.ts'
+import { CASES, OUTCOME_HEAD, outcomeOf } from './outcome.ts'
 import { SCENARIOS, type Scenario } from './scenarios.ts'
-import type { RunOptions } from './scene.ts'
+import type { Row, RunOptions } from './scene.ts'
 import { soak } from './soak.ts'
 
 const USAGE = `Measures gray failures: servers that are sick, not dead. Each scenario gets a new cluster, in network
@@ -15,6 +16,8 @@ namespaces and on loop-mounted ext4 with fsync on. Needs root. Several runs can 
 
   npm run bench -- gray-failures [OPTION]... [SCENARIO]...      default: all scenarios
       --agent NAME     matriarch (default) or patroni
+      --needs          other scenarios: take away what a failover may need, and then lose the primary
+      --strict         with --needs: in strict quorum mode, and for matriarch with fast_failover on
       --soak MINUTES   instead of scenarios: trouble that must not cause a failover
       --fast-failover  with --soak: DCS stalls, packet loss, replica restarts and package upgrades, with fast_failover on
       --only-loss      with --fast-failover: 2 % packet loss and nothing else, on the quick start's cluster
@@ -24,6 +27,8 @@ namespaces and on loop-mounted ext4 with fsync on. Needs root. Several runs can 
       --keep           keep the logs; --verbose says where
 
 Scenarios: ${Object.keys(SCENARIOS).join(', ')}
+
+With --needs: ${Object.keys(CASES).join(', ')}
 
 Exit code: 0 all targets met, 1 a target missed or a run failed, 2 wrong usage, 3 this machine does not permit it.`
 
@@ -36,6 +41,8 @@ async function main(): Promise<number> {
     allowPositionals: true,
     options: {
       agent: { type: 'string', default: 'matriarch' },
+      needs: { type: 'boolean', default: false },
+      strict: { type: 'boolean', default: false },
       soak: { type: 'string' },
       'fast-failover': { type: 'boolean', default: false },
       timeout: { type: 'string' },
@@ -49,8 +56,10 @@ async function main(): Promise<number> {
   if (values.help) return exitWith(0, USAGE)
   const agent = AGENTS.find((name) => name === values.agent)
   if (!agent) return exitWith(2, `--agent ${values.agent}: expected ${AGENTS.join(' or ')}`)
-  const unknown = positionals.find((name) => !Object.hasOwn(SCENARIOS, name))
+  const unknown = positionals.find((name) => !Object.hasOwn(values.needs ? CASES : SCENARIOS, name))
   if (unknown !== undefined) return exitWith(2, `${unknown}: no such scenario, see --help`)
+  if (values.strict && !values.needs) return exitWith(2, '--strict: expected with --needs')
+  if (values.needs && values.soak !== undefined) return exitWith(2, '--needs: expected without --soak')
   if (!(Number(values.soak ?? 1) > 0)) return exitWith(2, `--soak ${values.soak}: expected minutes above 0`)
   if (values['fast-failover'] && (values.soak === undefined || agent !== 'matriarch'))
     return exitWith(2, '--fast-failover: expected with --soak, and without --agent patroni')
@@ -73,20 +82,33 @@ async function main(): Promise<number> {
   const conditions = { timeout, losesPackets: !values['no-loss'], hasOnlyLoss: values['only-loss'] }
   if (values['fast-failover']) return (await fastSoak(Number(values.soak), options, say, conditions)) ? 0 : 1
   if (values.soak !== undefined) return (await soak(Number(values.soak), options, say)) ? 0 : 1
-  return (await measureAll(positionals.length > 0 ? positionals : Object.keys(SCENARIOS), options)) ? 0 : 1
+  say(values.needs ? OUTCOME_HEAD : HEAD)
+  const isMet = values.needs
+    ? await runAll(CASES, positionals, options, (one) => outcomeOf(one, values.strict, options))
+    : await runAll(SCENARIOS, positionals, options, (one) => measuredRow(one, options))
+  return isMet ? 0 : 1
 }
 
-async function measureAll(names: readonly string[], options: RunOptions): Promise<boolean> {
+async function measuredRow(scenario: Scenario, options: RunOptions): Promise<Row> {
+  const result = await measure(scenario, options)
+  const missed = options.agent === 'matriarch' ? missedTargets(scenario, result) : []
+  return { cells: [...cells(result), missed.join(', ')], isMet: missed.length === 0 }
+}
+
+async function runAll<T>(
+  table: Readonly<Record<string, T>>,
+  names: readonly string[],
+  options: RunOptions,
+  run: (entry: T) => Promise<Row>,
+): Promise<boolean> {
   let isMet = true
-  say(HEAD)
-  for (const name of names) {
-    const scenario = SCENARIOS[name]
-    if (!scenario || options.signal.aborted) return false
+  for (const name of names.length > 0 ? names : Object.keys(table)) {
+    const entry = table[name]
+    if (!entry || options.signal.aborted) return false
     try {
-      const result = await measure(scenario, options)
-      const missed = options.agent === 'matriarch' ? missedTargets(scenario, result) : []
-      say(`| ${[name, options.agent, ...cells(result), missed.join(', ')].join(' | ')} |`)
-      isMet &&= missed.length === 0
+      const row = await run(entry)
+      say(`| ${[name, options.agent, ...row.cells].join(' | ')} |`)
+      isMet &&= row.isMet
     } catch (error) {
       say(`| ${name} | ${options.agent} | failed: ${messageOf(error)} |`)
       isMet = false

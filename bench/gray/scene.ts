@@ -17,6 +17,10 @@ const RAFT_PORT = 2222
 export interface Setup {
   readonly settings?: ConfigDocument
   readonly parameters?: ConfigDocument
+  /** Changes a member before its first start. */
+  readonly configure?: (member: Member) => void
+  /** Each member has a mount namespace of its own. */
+  readonly hasVolumes?: boolean
   /** The members are the DCS, with their Raft logs on their data disks. */
   readonly isRaft?: boolean
   /** Uses the cluster that `matriarch init` writes, with this many members. Of the other fields only `settings` then applies. */
@@ -30,6 +34,12 @@ export interface RunOptions {
   readonly keep: boolean
   readonly signal: AbortSignal
   readonly trace: (text: string) => void
+}
+
+/** The result of one run: its cells in the table, and whether it has met its targets. */
+export interface Row {
+  readonly cells: readonly string[]
+  readonly isMet: boolean
 }
 
 /** A healthy cluster with clients that write. `primary`, `standby` and `other` name the members by their roles before the fault. */
@@ -60,6 +70,7 @@ export async function withScene<T>(setup: Setup, options: RunOptions, use: (scen
     dcs,
     stores: quickStart === null ? ['etcd1'] : [],
     quickStart,
+    hasVolumes: setup.hasVolumes ?? false,
   })
   const over = new AbortController()
   const interrupted = new Promise<never>((_, reject) =>
@@ -84,6 +95,7 @@ async function start(world: World, setup: Setup, { agent, trace }: RunOptions): 
     if (member instanceof QuickStartMember) adapt(member, setup)
     // The journal goes to its default place, where a fault of the disk hits it too.
     delete member.config['journal']
+    setup.configure?.(member)
   }
   const first = cluster.members.slice(0, setup.isRaft || setup.quickStart ? undefined : 1)
   for (const member of first) await member.start()

@@ -84,7 +84,10 @@ export class DrillClients {
   }
 
   /** Stops the clients, and checks their attempts against the rows of the primary. @param leader the primary, if the cluster need not be healthy */
-  async findings(since: number, leader?: Member): Promise<Findings & { readonly lost: number }> {
+  async findings(
+    since: number,
+    leader?: Pick<Member, 'name' | 'server'>,
+  ): Promise<Findings & { readonly lost: number }> {
     const endedAt = await this.stop()
     const primary = leader ?? (await this.#cluster.healthy(LIMIT_MS))
     const rows = await this.#table.rows(loginAt(primary.server))

@@ -12,6 +12,8 @@ export interface ServerAddress {
   readonly ca?: string
   /** The connection uses TLS and trusts any certificate, as with `sslmode=require`. */
   readonly requiresTls?: boolean
+  /** The session is a physical replication connection, which takes a WAL sender. */
+  readonly isReplication?: boolean
   /** Settings of the session, as in `-c name=value`. */
   readonly settings?: Readonly<Record<string, string>>
 }
@@ -45,6 +47,7 @@ export class Session {
       database: address.database ?? 'postgres',
       options: settings.join(' '),
       connectionTimeoutMillis: limitMs,
+      ...(address.isReplication ? { replication: 'true' } : {}),
       ...(address.requiresTls ? { ssl: { rejectUnauthorized: false } } : {}),
       ...(address.ca === undefined ? {} : { ssl: { ca: address.ca } }),
     })
