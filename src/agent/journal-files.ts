@@ -2,6 +2,7 @@ import { mkdir, rename, stat } from 'node:fs/promises'
 import { join } from 'node:path'
 import { errorText } from '../cluster/text/error-text.ts'
 import { openOwn, readOwn } from '../files/own-file.ts'
+import { onFile } from '../files/write.ts'
 import type { CycleRecord } from '../ports/journal.ts'
 import { parseRecords } from '../ports/journal-records.ts'
 import type { Log } from '../ports/log.ts'
@@ -75,7 +76,7 @@ export class JournalFiles implements JournalKeeper {
     // A line that a crash cut off must not swallow the next one.
     const file = await openOwn(path, 'append')
     try {
-      await file.appendFile(isFirst ? `\n${line}` : line)
+      await onFile(path, file.appendFile(isFirst ? `\n${line}` : line))
     } finally {
       await file.close()
     }

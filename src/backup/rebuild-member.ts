@@ -1,6 +1,7 @@
 import { existsSync } from 'node:fs'
-import { readdir, readFile, stat, writeFile } from 'node:fs/promises'
+import { readdir, readFile, stat } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
+import { writeFile } from '../files/write.ts'
 import { type CopyPlace, removeTree, signalCopy, stopCopy } from '../pg-tools/copy.ts'
 import { walFolder } from '../pg-tools/history-files.ts'
 import { removeCopy } from './make-copy.ts'

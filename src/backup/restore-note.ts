@@ -1,5 +1,6 @@
-import { readFile, rm, writeFile } from 'node:fs/promises'
+import { readFile, rm } from 'node:fs/promises'
 import { isObject, parseJson } from '../cluster/text/json.ts'
+import { writeFile } from '../files/write.ts'
 
 /**
  * This file lies beside the data directory while `matriarchctl restore` runs. If the command is interrupted, the file tells the next run that the

@@ -1,5 +1,6 @@
 import type { FileHandle } from 'node:fs/promises'
 import { openOwn } from '../files/own-file.ts'
+import { onFile } from '../files/write.ts'
 
 /** What the guard knows of the server and its lease; the layout is that of `struct record` in fence/guard.c. */
 export interface LeaseRecord {
@@ -111,7 +112,7 @@ export class LeaseFile {
   /** The whole record goes into one write, so that a reader sees either the old record or the new one. */
   async write(record: LeaseRecord): Promise<void> {
     this.#open ??= (await this.#existing()) ?? (await this.#made())
-    await this.#open.handle.write(printLeaseRecord(record), 0, RECORD_BYTES, 0)
+    await onFile(this.#open.path, this.#open.handle.write(printLeaseRecord(record), 0, RECORD_BYTES, 0))
   }
 
   async close(): Promise<void> {

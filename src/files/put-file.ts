@@ -2,6 +2,7 @@ import { randomBytes } from 'node:crypto'
 import { lstat, open, rename, rm } from 'node:fs/promises'
 import { basename, dirname, join } from 'node:path'
 import { ForeignFileError, isOurs } from './own-file.ts'
+import { withPath } from './write.ts'
 
 /** A rename over another user's file or folder fails with one of these codes. */
 const IN_THE_WAY = new Set(['EACCES', 'EPERM', 'EISDIR'])
@@ -34,7 +35,8 @@ export async function putFile(
   } catch (error) {
     await rm(temporary, { force: true }).catch(() => undefined)
     const found = await lstat(path).catch(() => null)
-    if (!found || isOurs(found) || !IN_THE_WAY.has((error as NodeJS.ErrnoException).code ?? '')) throw error
+    if (!found || isOurs(found) || !IN_THE_WAY.has((error as NodeJS.ErrnoException).code ?? ''))
+      throw withPath(error, path)
     throw new ForeignFileError(path, `belongs to another user (uid ${found.uid}) and cannot be replaced`)
   }
 }

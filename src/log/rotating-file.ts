@@ -2,6 +2,7 @@ import { type FileHandle, open, rename } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
 import { openOwn } from '../files/own-file.ts'
 import { isPrivateFolder } from '../files/own-folder.ts'
+import { onFile } from '../files/write.ts'
 import type { Sink } from './sink.ts'
 
 export interface RotationSettings {
@@ -60,7 +61,7 @@ export class RotatingFile implements Sink {
 
   async #append(chunk: readonly Buffer[], size: number): Promise<void> {
     if (size === 0) return
-    await this.#file.appendFile(Buffer.concat(chunk, size))
+    await onFile(this.#path, this.#file.appendFile(Buffer.concat(chunk, size)))
     this.#size += size
   }
 

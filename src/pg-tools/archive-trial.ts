@@ -4,8 +4,9 @@
  * The trial never pushes WAL, because it would write the same temporary file as PostgreSQL's archiver. It writes and deletes a file that no
  * tool mistakes for WAL. None of its commands takes a lock.
  */
-import { writeFile } from 'node:fs/promises'
+
 import { join } from 'node:path'
+import { writeFile } from '../files/write.ts'
 import { withSocketFolder } from './copy.ts'
 import { ARCHIVE_GUARD } from './copy-mark.ts'
 import { runTool, type ToolOutcome } from './tool.ts'

@@ -1,5 +1,6 @@
-import { appendFile, readFile, writeFile } from 'node:fs/promises'
+import { readFile } from 'node:fs/promises'
 import { join } from 'node:path'
+import { appendFile, writeFile } from '../files/write.ts'
 
 /**
  * Gives a restored copy an access rule if it has none. If the configuration is outside the data directory, as on Debian, a backup has no

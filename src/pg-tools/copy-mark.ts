@@ -1,8 +1,9 @@
 import { randomUUID } from 'node:crypto'
 import { existsSync } from 'node:fs'
-import { readFile, rm, stat, writeFile } from 'node:fs/promises'
+import { readFile, rm, stat } from 'node:fs/promises'
 import { join } from 'node:path'
 import { type CopyMark, parseTimelineHistory } from '../cluster/wal/timeline.ts'
+import { writeFile } from '../files/write.ts'
 import { newestHistoryFile, walFolder } from './history-files.ts'
 
 /**

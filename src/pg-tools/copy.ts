@@ -1,9 +1,10 @@
 import { readFileSync } from 'node:fs'
-import { appendFile, mkdir, mkdtemp, readFile, rm, statfs, writeFile } from 'node:fs/promises'
-import { tmpdir } from 'node:os'
+import { mkdir, readFile, rm, statfs } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
 import { bytesText } from '../cluster/text/quantities.ts'
 import { inOneLine } from '../cluster/text/values.ts'
+import { withScratchFolder } from '../files/scratch.ts'
+import { appendFile, writeFile } from '../files/write.ts'
 import type { Clock } from '../ports/clock.ts'
 import { ensureAccessRule } from './copy-access.ts'
 import { printSettings } from './recovery-settings.ts'
@@ -160,13 +161,8 @@ export async function askCopy(
 }
 
 /** Provides a private temporary folder, because a socket needs a short path and other users must not reach it. */
-export async function withSocketFolder<T>(work: (folder: string) => Promise<T>): Promise<T> {
-  const folder = await mkdtemp(join(tmpdir(), 'matriarch-copy-'))
-  try {
-    return await work(folder)
-  } finally {
-    await rm(folder, { recursive: true, force: true })
-  }
+export function withSocketFolder<T>(work: (folder: string) => Promise<T>): Promise<T> {
+  return withScratchFolder({ prefix: 'matriarch-copy-' }, work)
 }
 
 /** Retries, because WAL-G's prefetch processes go on writing for a moment after the server has ended. */

@@ -1,6 +1,7 @@
 import { existsSync } from 'node:fs'
-import { appendFile, readdir, readFile, readlink } from 'node:fs/promises'
+import { readdir, readFile, readlink } from 'node:fs/promises'
 import { join } from 'node:path'
+import { appendFile } from '../files/write.ts'
 import type { Clock } from '../ports/clock.ts'
 import { type CopyPlace, copySettings, signalCopy, startCopy } from './copy.ts'
 import { printSettings } from './recovery-settings.ts'

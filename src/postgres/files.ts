@@ -4,6 +4,7 @@ import { errorText } from '../cluster/text/error-text.ts'
 import { ForeignFileError } from '../files/own-file.ts'
 import { isPrivateFolder } from '../files/own-folder.ts'
 import { putFile } from '../files/put-file.ts'
+import { onFile } from '../files/write.ts'
 import type { DataDirectoryContent } from '../ports/postgres-data.ts'
 
 export { syncDirectory } from '../files/sync.ts'
@@ -58,7 +59,7 @@ export async function replaceFile(path: string, text: string | Uint8Array, mode:
     const inTheWay =
       error instanceof ForeignFileError || ['EACCES', 'EPERM', 'EBUSY', 'EXDEV'].includes(errorCode(error))
     if (!inTheWay || !isPrivate || !(await exists(target))) throw error
-    await overwrite(target, text, mode)
+    await onFile(target, overwrite(target, text, mode))
   }
 }
 

@@ -1,5 +1,5 @@
-import { writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
+import { writeFile } from '../../files/write.ts'
 import { PUSH_NOW } from '../../pg-tools/archive-trial.ts'
 import { withSocketFolder } from '../../pg-tools/copy.ts'
 import { runTool, type ToolOutcome } from '../../pg-tools/tool.ts'

@@ -67,6 +67,10 @@ test('after an ordinary failover no problem is reported for a replica that has y
 test('a server that fails to start for a reason other than divergence is not reported as diverged', async () => {
   for (const [obstacle, told] of [
     ['pg_controldata: error: could not read file: Input/output error', /^a disk error .* kernel log$/],
+    [
+      "pg_rewind could not use b as its source: ENOSPC: no space left on device, write '/var/lib/postgresql/pgpass-a1b2c3/pgpass'",
+      /^a disk error .* '\/var\/lib\/postgresql\/pgpass-a1b2c3\/pgpass'\. .* kernel log$/,
+    ],
     ['use_pg_rewind is off', /^$/],
   ] as const) {
     const s = new Scene().leader('b').stopped('shut down')

@@ -21,6 +21,8 @@ const SHORT_REASON_MAX = 80
  * take in the problem's text.
  */
 const LOGIN_REASON_MAX = 145
+/** The longest reason for a disk error. It gets all the room that is left, because the path comes at its end. */
+const DISK_REASON_MAX = 195
 /** A prefix for the problem's text. It is removed for the log line, which begins with similar words of its own. */
 const CANNOT_FOLLOW = 'it cannot follow the leader: '
 const DISK_ERROR = /input\/output error|i\/o error|read-only file system|no space left|structure needs cleaning/i
@@ -77,7 +79,7 @@ function unrepaired(ha: Pick<Ha, 'name' | 'postgres' | 'memory' | 'problems'>): 
   })
   const diskError = DISK_ERROR.exec(divergence.obstacle)?.[0]
   if (diskError)
-    return `a disk error (${diskError}) keeps it from rejoining: ${because}. Check the disk and the kernel log`
+    return `a disk error (${diskError}) keeps it from rejoining: ${inOneLine(divergence.obstacle, DISK_REASON_MAX)}. Check the disk and the kernel log`
   if (hasDiverged && divergence.obstacle.startsWith('cannot log in'))
     return advised(`${CANNOT_FOLLOW}${inOneLine(divergence.obstacle, LOGIN_REASON_MAX)}`)
   if (mayHoldRealData(verdict)) return advised(`${CANNOT_FOLLOW}${because}`)

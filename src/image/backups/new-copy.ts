@@ -1,9 +1,10 @@
-import { mkdir, writeFile } from 'node:fs/promises'
+import { mkdir } from 'node:fs/promises'
 import { join } from 'node:path'
 import type { Backup, Repository } from '../../backup/core/repository.ts'
 import { knownTimelines } from '../../backup/core/timelines.ts'
 import type { BackupTool } from '../../backup/tools/port.ts'
 import { MARK, MOST_PASSED_OVER, timeline, timelineHex } from '../../cluster/wal/timeline.ts'
+import { writeFile } from '../../files/write.ts'
 import { markAsCopy } from '../../pg-tools/copy-mark.ts'
 
 const STAGED = 'matriarch.passed'

@@ -1,7 +1,6 @@
-import { mkdtemp, rm, writeFile } from 'node:fs/promises'
-import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import type { Config } from '../../config/types.ts'
+import { withScratchFolder } from '../../files/scratch.ts'
 import type { Log } from '../../ports/log.ts'
 import type { Commands } from '../tools/command-runner.ts'
 import { toolArguments } from '../tools/tool-options.ts'
@@ -23,12 +22,7 @@ export async function runInitdb(config: Config, commands: Commands, log: Log, si
     return code === 0
   }
   if (!superuser.password) return initdb([])
-  const directory = await mkdtemp(join(tmpdir(), 'matriarch-initdb-'))
-  try {
-    const file = join(directory, 'password')
-    await writeFile(file, superuser.password, { mode: 0o600, flag: 'wx' })
-    return await initdb([`--pwfile=${file}`])
-  } finally {
-    await rm(directory, { recursive: true, force: true })
-  }
+  return withScratchFolder({ prefix: 'matriarch-initdb-', files: { password: superuser.password } }, (folder) =>
+    initdb([`--pwfile=${join(folder, 'password')}`]),
+  )
 }

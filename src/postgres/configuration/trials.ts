@@ -1,7 +1,5 @@
-import { mkdtemp, rm, writeFile } from 'node:fs/promises'
-import { tmpdir } from 'node:os'
-import { join } from 'node:path'
 import { elapsedMs, type Instant } from '../../cluster/time.ts'
+import { scratchPlaces, withScratchFolder } from '../../files/scratch.ts'
 import { inTime } from '../../ports/clock.ts'
 import type { Context } from '../context.ts'
 import type { Setting, Trial } from '../core/settings-plan.ts'
@@ -80,20 +78,16 @@ export class Trials {
   }
 
   async #try(settings: readonly Setting[], signal: AbortSignal): Promise<Trial> {
-    // `/dev/shm` is preferred, because the temporary directory may be on a disk that is full.
-    const directory = await mkdtemp('/dev/shm/matriarch-settings-').catch(() =>
-      mkdtemp(join(tmpdir(), 'matriarch-settings-')),
+    // `/dev/shm` is preferred, because the temporary directory may be on a disk that hangs.
+    const places = ['/dev/shm', ...scratchPlaces()]
+    const files = { 'postgresql.conf': printSettings(settings) }
+    const { code, stderr } = await withScratchFolder({ prefix: 'matriarch-settings-', files, places }, (folder) =>
+      this.#parts.commands.tool('postgres', ['-C', 'port', '-D', folder], { signal }),
     )
-    try {
-      await writeFile(join(directory, 'postgresql.conf'), printSettings(settings))
-      const { code, stderr } = await this.#parts.commands.tool('postgres', ['-C', 'port', '-D', directory], { signal })
-      if (code === 0) return 'accepted'
-      if (code !== 1) throw new Error('postgres has not judged the settings')
-      if (stderr.includes('unrecognized configuration parameter')) return 'unknown name'
-      return stderr.includes('cannot be changed') ? 'read-only' : 'refused value'
-    } finally {
-      await rm(directory, { recursive: true, force: true })
-    }
+    if (code === 0) return 'accepted'
+    if (code !== 1) throw new Error('postgres has not judged the settings')
+    if (stderr.includes('unrecognized configuration parameter')) return 'unknown name'
+    return stderr.includes('cannot be changed') ? 'read-only' : 'refused value'
   }
 }
 

@@ -3,6 +3,7 @@ import { chmod, mkdir, mkdtemp, readFile, rm, stat, writeFile } from 'node:fs/pr
 import { tmpdir } from 'node:os'
 import { dirname, join } from 'node:path'
 import { test } from 'node:test'
+import { fullDirectory } from '../../../test/support/full-directory.ts'
 import { asServerUser, asStranger, needsRoot } from '../../../test/support/other-user.ts'
 import { recordedLog } from '../../../test/support/server.ts'
 import type { Config } from '../../config/types.ts'
@@ -101,4 +102,23 @@ test("if another user's file is at the path of the password file, the passwords 
   await rm(shared, { recursive: true })
   // Node.js ignores TMPDIR after the process has changed its user, so the substitute is outside the test's directory.
   await rm(dirname(standIn), { recursive: true })
+})
+
+test('a tool and a standby get their passwords although the temporary directory is full and holds the password file', {
+  skip: needsRoot,
+}, async (t) => {
+  const usual = tmpdir()
+  const full = fullDirectory(t, { pgpass: 'a:1:*:rep:secret\n' })
+  process.env['TMPDIR'] = full
+  t.after(() => Object.assign(process.env, { TMPDIR: usual }))
+  const [pgpass, log] = [join(full, 'pgpass'), recordedLog()]
+  const file = new PasswordFile(() => ({ postgresql: { pgpass } }) as Config, log)
+  const keywords = { host: 'a', port: '1', user: 'rep', password: 'secret' }
+  assert.equal(await file.lend(keywords, ({ PGPASSFILE = '' }) => readFile(PGPASSFILE, 'utf8')), 'a:1:*:rep:secret\n')
+  await file.write(keywords)
+  assert.equal(file.path, pgpass, 'a file with the right lines needs no substitute')
+  await file.write({ ...keywords, host: 'b' })
+  assert.equal(await file.read(), 'b:1:*:rep:secret\n')
+  assert.ok(log.lines[0]?.endsWith(`no space left on device, write '${pgpass}'`), log.lines[0])
+  await rm(file.path)
 })

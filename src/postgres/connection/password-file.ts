@@ -1,11 +1,11 @@
 import { createHash } from 'node:crypto'
-import { lstat, mkdtemp, rm, stat, writeFile } from 'node:fs/promises'
-import { tmpdir } from 'node:os'
-import { join } from 'node:path'
+import { lstat, stat } from 'node:fs/promises'
+import { dirname, join } from 'node:path'
 import type { Config } from '../../config/types.ts'
 import { ForeignFileError, isOurs, readOwn } from '../../files/own-file.ts'
 import { ownPlace } from '../../files/own-place.ts'
 import { putFile } from '../../files/put-file.ts'
+import { inFirstPlace, scratchPlaces, withScratchFolder } from '../../files/scratch.ts'
 import type { Log } from '../../ports/log.ts'
 import { errorCode, errorText } from '../files.ts'
 import type { ConnectionKeywords } from './conninfo.ts'
@@ -49,12 +49,20 @@ export class PasswordFile {
       await putFile(configured, text(lines), 0o600)
       this.#standIn = null
     } catch (error) {
-      // A substitute is used for another user's file, and also for a file that is a mount point (EBUSY): that cannot be replaced, and passwords are
-      // never written into an existing file.
-      if (!(error instanceof ForeignFileError || errorCode(error) === 'EBUSY')) throw error
+      const isFull = ['ENOSPC', 'EDQUOT'].includes(errorCode(error))
+      // A change of the path would make the standby reconnect.
+      if (isFull && (await this.read()) === text(lines)) return
+      // A substitute is used on a full disk, for another user's file, and for a file that is a mount point (EBUSY): that cannot be replaced, and
+      // passwords are never written into an existing file.
+      if (!(isFull || error instanceof ForeignFileError || errorCode(error) === 'EBUSY')) throw error
       const name = `pgpass-${createHash('sha256').update(configured).digest('hex').slice(0, 16)}`
-      const { path } = await ownPlace(tmpdir(), name)
-      await putFile(path, text(lines), 0o600)
+      const path = await inFirstPlace(scratchPlaces(), async (place) => {
+        const own = await ownPlace(place, name)
+        await putFile(own.path, text(lines), 0o600)
+        return own.path
+      }).catch((second: unknown) => {
+        throw new Error(`${errorText(error)}; ${errorText(second)}`, { cause: second })
+      })
       if (this.#standIn?.configured !== configured)
         this.#log.error(`postgresql.pgpass cannot be written, so ${path} is used: ${errorText(error)}`)
       this.#standIn = { configured, path }
@@ -69,25 +77,16 @@ export class PasswordFile {
     const lines = keywords ? passwordLines(keywords) : []
     const sslpassword = keywords?.['sslpassword']
     if (lines.length === 0 && !sslpassword) return use({})
-    const directory = await mkdtemp(join(tmpdir(), 'pgpass-')) // Mode 0700.
-    try {
-      const put = async (name: string, content: readonly string[]): Promise<string> => {
-        await writeFile(join(directory, name), text(content), { mode: 0o600, flag: 'wx' })
-        return join(directory, name)
-      }
-      return await use({
-        ...(lines.length > 0 ? { PGPASSFILE: await put('pgpass', lines) } : {}),
-        // libpq has no environment variable for `sslpassword`, and every user of the host could read it on the command line.
-        ...(sslpassword
-          ? {
-              PGSERVICE: 'matriarch',
-              PGSERVICEFILE: await put('service', ['[matriarch]', `sslpassword=${sslpassword}`]),
-            }
-          : {}),
-      })
-    } finally {
-      await rm(directory, { recursive: true, force: true })
-    }
+    // libpq has no environment variable for `sslpassword`, and every user of the host could read it on the command line.
+    const service = sslpassword ? ['[matriarch]', `sslpassword=${sslpassword}`] : []
+    const files = { pgpass: text(lines), service: text(service) }
+    const places = [...scratchPlaces(), dirname(this.path)]
+    return withScratchFolder({ prefix: 'pgpass-', files, places }, (folder) =>
+      use({
+        ...(lines.length > 0 ? { PGPASSFILE: join(folder, 'pgpass') } : {}),
+        ...(sslpassword ? { PGSERVICE: 'matriarch', PGSERVICEFILE: join(folder, 'service') } : {}),
+      }),
+    )
   }
 }
 

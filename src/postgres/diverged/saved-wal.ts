@@ -6,6 +6,7 @@ import { abridged, type DivergedWal, parseDivergedWal } from '../../cluster/wal/
 import { readOwn } from '../../files/own-file.ts'
 import { checkOwnFolder, ownFolder } from '../../files/own-folder.ts'
 import { putFile } from '../../files/put-file.ts'
+import { onFile } from '../../files/write.ts'
 import { withBudget } from '../../ports/clock.ts'
 import type { Context } from '../context.ts'
 import { errorCode, errorText, syncDirectory } from '../files.ts'
@@ -206,7 +207,7 @@ export async function copyDurably(from: string, to: string, signal: AbortSignal)
     await copyFile(from, unfinished, constants.COPYFILE_FICLONE)
     const file = await open(unfinished, 'r')
     try {
-      await file.sync()
+      await onFile(to, file.sync())
     } finally {
       await file.close()
     }

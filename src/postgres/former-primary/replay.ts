@@ -9,11 +9,9 @@
  * PostgreSQL writes the right point when it replays only `pg_wal` and shuts down. That server admits no client, writes no WAL, and ends by itself,
  * also if the agent has died.
  */
-import { mkdtemp, rm } from 'node:fs/promises'
-import { tmpdir } from 'node:os'
-import { join } from 'node:path'
 import { elapsedMs } from '../../cluster/time.ts'
 import { printLsn } from '../../cluster/wal/lsn.ts'
+import { withScratchFolder } from '../../files/scratch.ts'
 import type { Context } from '../context.ts'
 import type { LocalDataDirectory } from '../data-directory.ts'
 import { fatalLine } from '../lifecycle/fatal-line.ts'
@@ -89,13 +87,10 @@ async function runWithoutClients(
     await run(parts, launch, [...settings, 'hot_standby=off'], signal)
   } catch (error) {
     if (!(error instanceof ReplayFailure && error.message.includes('hot_standby'))) throw error
-    const folder = await mkdtemp(join(tmpdir(), 'matriarch-replay-'))
-    const hidden = ['hot_standby=on', 'listen_addresses=', `unix_socket_directories=${folder}`]
-    try {
-      await run(parts, launch, [...settings, ...hidden], signal)
-    } finally {
-      await rm(folder, { recursive: true, force: true })
-    }
+    await withScratchFolder({ prefix: 'matriarch-replay-' }, (folder) => {
+      const hidden = ['hot_standby=on', 'listen_addresses=', `unix_socket_directories=${folder}`]
+      return run(parts, launch, [...settings, ...hidden], signal)
+    })
   }
 }
 

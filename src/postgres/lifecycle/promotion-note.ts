@@ -1,5 +1,6 @@
-import { rm, writeFile } from 'node:fs/promises'
+import { rm } from 'node:fs/promises'
 import { join } from 'node:path'
+import { writeFile } from '../../files/write.ts'
 import { readText } from '../files.ts'
 import { identityText, type ProcessIdentity } from '../processes/process-table.ts'
 

@@ -1,5 +1,6 @@
 import { mkdir, open, readdir, rename, rm, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
+import { onFile } from '../../files/write.ts'
 import { budgetOf, type Clock } from '../../ports/clock.ts'
 import { failureText, type SqlConnection, type SqlRow, textColumn } from '../connection/sql.ts'
 import { dataDirectoryModes, syncDirectory } from '../files.ts'
@@ -50,9 +51,9 @@ export class OlderWal {
         for (let offset = 0; offset < this.#segmentBytes; offset += CHUNK_BYTES) {
           const bytes = (await ask(READ, [name, offset, CHUNK_BYTES]))[0]?.['bytes']
           if (!(bytes instanceof Uint8Array) || bytes.length !== CHUNK_BYTES) throw new Error(`${name} is incomplete`)
-          await file.appendFile(bytes)
+          await onFile(this.#aside, file.appendFile(bytes))
         }
-        await file.sync()
+        await onFile(this.#aside, file.sync())
       } finally {
         await file.close()
       }

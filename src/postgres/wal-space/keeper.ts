@@ -1,9 +1,9 @@
-import { tmpdir } from 'node:os'
 import { ofSlot } from '../../cluster/keys/logical-slots.ts'
 import { lockOwner } from '../../cluster/keys/view.ts'
 import { bytesText, spanText } from '../../cluster/text/quantities.ts'
 import { backoff, type Instant, later } from '../../cluster/time.ts'
 import { type Lsn, printLsn } from '../../cluster/wal/lsn.ts'
+import { scratchPlaces } from '../../files/scratch.ts'
 import { walFolder } from '../../pg-tools/history-files.ts'
 import { budgetOf, withBudget } from '../../ports/clock.ts'
 import { type TaskOutcome } from '../../ports/scheduler.ts'
@@ -263,7 +263,7 @@ export class WalKeeper implements GivenUpSlots {
   async #archive({ signal, isRepairing }: WalWatch): Promise<string | null> {
     const goesOn = (): boolean => !this.#hasArchiver && !isRepairing()
     // The temporary directory may be on the disk that is full.
-    const snapshots = { places: [tmpdir(), '/dev/shm'], mayReadInPlace: () => this.#parts.server.state !== 'running' }
+    const snapshots = { places: scratchPlaces(), mayReadInPlace: () => this.#parts.server.state !== 'running' }
     const isDone = await withBudget(this.#parts.clock, REPAIR_LIMIT_MS, signal, (budget) =>
       archiveReadySegments(this.#parts, budget.signal, goesOn, snapshots),
     )

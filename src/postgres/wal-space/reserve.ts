@@ -1,6 +1,7 @@
 import { randomBytes } from 'node:crypto'
 import { open, rm, stat, truncate } from 'node:fs/promises'
 import { join } from 'node:path'
+import { onFile } from '../../files/write.ts'
 
 /** pg_basebackup and pg_rewind do not copy files with this prefix. */
 export const RESERVE_FILE = 'pgsql_tmp.matriarch_reserve'
@@ -18,7 +19,8 @@ export async function makeReserve(directory: string, bytes: number): Promise<voi
   const file = await open(join(directory, RESERVE_FILE), 'wx', 0o640)
   try {
     // The bytes are random, because zeros would take no room on a file system that compresses.
-    for (let written = 0; written < bytes; written += CHUNK_BYTES) await file.writeFile(randomBytes(CHUNK_BYTES))
+    for (let written = 0; written < bytes; written += CHUNK_BYTES)
+      await onFile(directory, file.writeFile(randomBytes(CHUNK_BYTES)))
   } finally {
     await file.close()
   }
