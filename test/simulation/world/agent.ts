@@ -7,10 +7,11 @@ import type { Store } from '../../../src/dcs/tree/store.ts'
 import { createHa } from '../../../src/ha/create.ts'
 import { shutdown } from '../../../src/ha/demotion/shutdown.ts'
 import { letClientsWaitForShutdown } from '../../../src/ha/demotion/waiting-clients.ts'
+import type { PeerLeasePorts } from '../../../src/ha/fast-failover/context.ts'
 import { FastFailover } from '../../../src/ha/fast-failover/fast-failover.ts'
 import { receiveFailsafe } from '../../../src/ha/lock/failsafe.ts'
 import { Loop } from '../../../src/ha/loop.ts'
-import type { Ha } from '../../../src/ha/world.ts'
+import type { World as CorePorts, Ha } from '../../../src/ha/world.ts'
 import { NO_COORDINATOR } from '../../../src/ports/citus.ts'
 import { withBudget } from '../../../src/ports/clock.ts'
 import type { Journal } from '../../../src/ports/journal.ts'
@@ -95,37 +96,33 @@ export class Agent {
       },
     }
     const peers = new SimPeers(world, this)
-    const ha = createHa(
-      {
-        name: host.member,
-        clock: world.filters.clock(clock, host),
-        random: world.rng.fork(`agent/${host.name}/${host.incarnations}`),
-        dcs: world.filters.dcs(this.dcs, host),
-        ...world.filters.postgres(this.postgres, host),
-        peers: world.filters.peers(peers, host),
-        routers: this.routers,
-        coordinator: NO_COORDINATOR,
-        fence: world.options.fence ? new SimFence(host.guard) : NO_FENCE,
-        log: this.#log(),
-        journal: world.filters.journal(journal, host),
-        problems: new MemberProblems(),
-        identity: () => ({
-          connUrl: connUrlOf(host.name),
-          apiUrl: apiUrlOf(host.name),
-          proxyUrl: null,
-          ...siteOf(world.options, host.member),
-          version: '5.0.0',
-          raftAddress: world.options.witness ? host.name : undefined,
-          tags: host.tags,
-        }),
-        minimumTiming: MINIMUM_TIMING,
-      },
-      dynamicConfig,
-      inForce,
-      this.#loop.wake,
-    )
+    const ports: CorePorts = {
+      name: host.member,
+      clock: world.filters.clock(clock, host),
+      random: world.rng.fork(`agent/${host.name}/${host.incarnations}`),
+      dcs: world.filters.dcs(this.dcs, host),
+      ...world.filters.postgres(this.postgres, host),
+      peers: world.filters.peers(peers, host),
+      routers: this.routers,
+      coordinator: NO_COORDINATOR,
+      fence: world.options.fence ? new SimFence(host.guard) : NO_FENCE,
+      log: this.#log(),
+      journal: world.filters.journal(journal, host),
+      problems: new MemberProblems(),
+      identity: () => ({
+        connUrl: connUrlOf(host.name),
+        apiUrl: apiUrlOf(host.name),
+        proxyUrl: null,
+        ...siteOf(world.options, host.member),
+        version: '5.0.0',
+        raftAddress: world.options.witness ? host.name : undefined,
+        tags: host.tags,
+      }),
+      minimumTiming: MINIMUM_TIMING,
+    }
+    const ha = createHa(world.filters.ports(ports, host), dynamicConfig, inForce, this.#loop.wake)
     let tickets = 0
-    this.fastFailover = new FastFailover(ha, {
+    const leasePorts: PeerLeasePorts = {
       lock: this.dcs,
       guard: startingSlowly(host.peerGuard, clock),
       timeGuard: async () => host.peerGuard.takesMs,
@@ -135,7 +132,8 @@ export class Agent {
       handOnRaft: async () => void this.raftHandOvers++,
       isDcsRestorable: world.store.style.isEmbedded !== true,
       localObstacle: () => (world.options.fence ? null : 'there is no lease guard'),
-    })
+    }
+    this.fastFailover = new FastFailover(ha, world.filters.ports(leasePorts, host))
     this.ha = this.fastFailover.ha
   }
 

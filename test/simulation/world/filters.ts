@@ -1,4 +1,6 @@
 import type { ClusterView } from '../../../src/cluster/keys/view.ts'
+import type { PeerLeasePorts } from '../../../src/ha/fast-failover/context.ts'
+import type { World as CorePorts } from '../../../src/ha/world.ts'
 import type { Clock } from '../../../src/ports/clock.ts'
 import type { Dcs } from '../../../src/ports/dcs.ts'
 import type { Journal } from '../../../src/ports/journal.ts'
@@ -16,6 +18,8 @@ export interface Filters {
   postgres(ports: PostgresPorts, host: Host): PostgresPorts
   peers(peers: Peers, host: Host): Peers
   journal(journal: Journal, host: Host): Journal
+  /** Wraps all ports of the HA core at once, and then those of fast failover. It applies after the other filters. */
+  ports<T extends CorePorts | PeerLeasePorts>(ports: T, host: Host): T
 }
 
 export const NO_FILTERS: Filters = {
@@ -24,6 +28,7 @@ export const NO_FILTERS: Filters = {
   postgres: (ports) => ports,
   peers: (peers) => peers,
   journal: (journal) => journal,
+  ports: (ports) => ports,
 }
 
 /** Changes the view that members read from the DCS. */

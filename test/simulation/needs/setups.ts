@@ -1,0 +1,57 @@
+import type { JsonObject } from '../../../src/cluster/text/json.ts'
+import { crashHost } from '../faults/processes.ts'
+import type { Host } from '../world/host.ts'
+import type { World } from '../world/world.ts'
+
+export const TTL_MS = 30_000
+
+const LOSSES = {
+  host: crashHost,
+  postmaster: (_world: World, { server }: Host) => server.kill(),
+  disk: (_world: World, { server }: Host) => server.disk.hang(),
+}
+
+const MODES = {
+  async: {},
+  sync: { synchronous_mode: true },
+  quorum: { synchronous_mode: 'quorum', synchronous_mode_strict: true },
+}
+
+const EXTRAS = {
+  plain: {},
+  fast: { fast_failover: true },
+  failsafe: { failsafe_mode: true },
+  both: { fast_failover: true, failsafe_mode: true },
+}
+
+/** A cluster of three members, and the way in which it loses its primary. */
+export interface Setup {
+  /** The name is also the seed. */
+  readonly name: string
+  readonly loss: keyof typeof LOSSES
+  readonly mode: keyof typeof MODES
+  readonly config: JsonObject
+  readonly lose: (world: World, primary: Host) => void
+}
+
+const keysOf = <T extends object>(table: T) => Object.keys(table) as (keyof T)[]
+
+export const SETUPS: readonly Setup[] = keysOf(LOSSES).flatMap((loss) =>
+  keysOf(MODES).flatMap((mode) =>
+    keysOf(EXTRAS).map((extra) => ({
+      name: `${loss}-${mode}-${extra}`,
+      loss,
+      mode,
+      lose: LOSSES[loss],
+      config: {
+        ttl: TTL_MS / 1000,
+        loop_wait: 10,
+        retry_timeout: 10,
+        ...MODES[mode],
+        ...EXTRAS[extra],
+        // Otherwise a crashed server would only be started again.
+        ...(loss === 'postmaster' ? { primary_start_timeout: 0 } : {}),
+      },
+    })),
+  ),
+)
