@@ -3811,7 +3811,7 @@ components:
         scheduled_restart: {$ref: '#/components/schemas/ScheduledRestart'}
         watchdog_failed: {const: true}
         heartbeat_silences:
-          description: 'The heartbeat silences of the last 24 hours, on a leader with fast failover (fast-failover.md)'
+          description: 'The heartbeat silences of the last 24 hours, on a leader with fast failover (failover-timing.md)'
           type: object
           required: [observed_seconds, longest_seconds, smallest_safe_timeout]
           properties:

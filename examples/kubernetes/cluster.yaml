@@ -135,7 +135,7 @@ spec:
                     retry_timeout: 10
                     # The primary goes on while the API server is away, as long as all members agree.
                     failsafe_mode: true
-                    # A lost primary is replaced in seconds, not after ttl: docs/fast-failover.md.
+                    # A lost primary is replaced in seconds, not after ttl: docs/failover-timing.md.
                     fast_failover: true
             - name: POD_NAMESPACE
               valueFrom: {fieldRef: {fieldPath: metadata.namespace}}

@@ -103,7 +103,7 @@ export interface MemberStatus {
   }
   readonly scheduled_restart?: ScheduledRestart
   readonly watchdog_failed?: true
-  /** The heartbeat silences of the last 24 hours, on a leader with fast failover (fast-failover.md) */
+  /** The heartbeat silences of the last 24 hours, on a leader with fast failover (failover-timing.md) */
   readonly heartbeat_silences?: {
     readonly observed_seconds: number
     /** At most five, the longest first */

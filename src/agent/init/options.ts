@@ -63,7 +63,7 @@ options:
   --replication MODE  see above; only a standby cluster has a default, the mode of the first cluster
   --standby-of DIR    write a standby cluster for a second site. DIR is the directory that init wrote for the first cluster, and the
                       default of --ca. Run it on a server of that cluster, whose present passwords and settings it then takes
-  --fast-failover     replace a lost primary within seconds instead of after ttl; see docs/fast-failover.md for its limits
+  --fast-failover     replace a lost primary within seconds instead of after ttl; see docs/failover-timing.md for its limits
   --witness NAME=ADDRESS
                       a host without PostgreSQL that only votes, such as the third of three; repeatable
   --clients CIDR      network of the applications, repeatable; default: the networks that each host is on.

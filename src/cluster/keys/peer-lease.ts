@@ -2,7 +2,7 @@ import { isCount, isObject, type Json, type JsonObject } from '../text/json.ts'
 import { inOneLine, shortForm, textItems } from '../text/values.ts'
 import { type Version, version } from './stored.ts'
 
-/* The messages that the primary and its voters exchange in fast failover (docs/fast-failover.md). */
+/* The messages that the primary and its voters exchange in fast failover (docs/failover-timing.md). */
 
 export const PEER_LEASE_MS = { min: 500, default: 1500, max: 10_000 }
 const TEXT_MAX = 500

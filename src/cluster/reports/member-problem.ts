@@ -196,7 +196,7 @@ export const PROBLEMS = {
     meaning:
       'A new copy was promoted or lost its leader before the agent saw it stream, so the data that it replaced are still on the disk.',
     remedy:
-      'If no rows are missing, delete the named [directory](files.md#whole-databases). The agent deletes it when this member next streams.',
+      'If no rows are missing, delete the named [directory](data-safety.md#whole-databases). The agent deletes it when this member next streams.',
   },
   wal_dir_unused: {
     meaning: '`pg_wal` could not be moved to `postgresql.wal_dir`. PostgreSQL runs with its WAL where it was.',

@@ -224,7 +224,7 @@ const CLUSTER_CHECKS: readonly ((cluster: Cluster) => Found | false)[] = [
       code: 'no_replica',
       severity: 'error',
       text: 'the cluster has one member, so there is no failover',
-      todo: 'Start the other members, or add a host (docs/hosts.md).',
+      todo: 'Start the other members, or add a host (docs/operations.md).',
     },
 ]
 

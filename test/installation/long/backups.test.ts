@@ -41,7 +41,7 @@ async function tell(hosts: Hosts): Promise<void> {
   assert.match(await host(1).do(command, 'y\n'), /Success: \/srv\/backups has the backup .* passed a restore test/)
   assert.doesNotMatch((await host(1).tryTo('matriarchctl doctor')).output, /no_backup|repository/)
 
-  await changeMembers(host(1), stepOf('docs/hosts.md', '## Add a host')[0] ?? '')
+  await changeMembers(host(1), stepOf('docs/operations.md', '## Add a host')[0] ?? '')
   await start(host(1), host(4), 'db4')
   await settled(host(1), 4)
   await until('db4 leads', HEAL_MS, async () => {

@@ -6,7 +6,7 @@ import type { DebianHost, Hosts } from '../hosts.ts'
 import { changeMembers, copy, HEAL_MS, hostsWithPackage, QUICK_START, settled, start } from './quick-hosts.ts'
 import { install, setUpRouter } from './router-host.ts'
 
-const HOSTS = 'docs/hosts.md'
+const HOSTS = 'docs/operations.md'
 const SECURITY = 'docs/security.md'
 const SERVERS = Object.fromEntries([1, 2, 3, 4, 5, 6].map((n) => [`db${n}`, `192.0.2.1${n}`]))
 const THROUGH_ROUTER = 'psql "host=127.0.0.1 port=6432 user=shop dbname=postgres" -XAt -v ON_ERROR_STOP=1'

@@ -12,7 +12,7 @@ import { changeMembers, copy, HEAL_MS, hostsWithPackage, QUICK_START, settled, s
 
 /** The first release with `matriarch init`. */
 const RELEASE = '3666aeb3'
-const HOSTS = 'docs/hosts.md'
+const HOSTS = 'docs/operations.md'
 const SECURITY = 'docs/security.md'
 const RECOVERY = 'docs/disaster-recovery.md'
 const ADDRESSES = Object.fromEntries([1, 2, 3, 4, 5].map((n) => [`db${n}`, `192.0.2.1${n}`]))

@@ -33,7 +33,7 @@ async function createAndSwap(hosts: Hosts): Promise<void> {
       .do(PSQL, `CREATE TABLE IF NOT EXISTS ledger (id int); INSERT INTO ledger VALUES (${id})`)
     await answers([db1, db2, west1, west2], 'SELECT count(*) FROM ledger', String(id))
   }
-  await db1.do(stepOf('docs/hosts.md', '## Two servers and a witness')[0] ?? '')
+  await db1.do(stepOf('docs/operations.md', '## Two servers and a witness')[0] ?? '')
   await Promise.all(Object.keys(EAST).map((name) => start(db1, hosts.get(name), `orders/${name}`)))
   await settled(db1, 2)
   // These settings are changed after the installation, so the files that `matriarch init` wrote for the first site do not have them.

@@ -53,8 +53,8 @@ example(
   },
 )
 
-example('the dashboard is served at the URL that docs/status.md gives', async (app) => {
-  const [, url] = /`(http\S+\/dashboard)`/.exec(readFileSync('docs/status.md', 'utf8')) ?? []
+example('the dashboard is served at the URL that docs/monitoring.md gives', async (app) => {
+  const [, url] = /`(http\S+\/dashboard)`/.exec(readFileSync('docs/monitoring.md', 'utf8')) ?? []
   const ca = app.pathFromOutside('/root/orders/ca.crt')
   const { status, output } = await app.tryInNetwork(`curl -fsS --compressed --cacert ${ca} ${url}`)
   assert.equal(status, 0, output)

@@ -13,7 +13,7 @@ test('with two servers and a witness, the witness can be replaced and get a cert
   const hosts = booted
   if (typeof hosts === 'string') return t.skip(`no Debian hosts can be started here: ${hosts}`)
   const db1 = hosts.get('db1')
-  const [init = '', replace = ''] = stepOf('docs/hosts.md', '## Two servers and a witness')
+  const [init = '', replace = ''] = stepOf('docs/operations.md', '## Two servers and a witness')
   await db1.do(init)
   for (const name of ['db1', 'db2', 'vote1']) await start(db1, hosts.get(name), `orders/${name}`)
   await settled(db1, 2)

@@ -16,7 +16,7 @@ Each item of \`matriarchctl status --json\` has a \`reason\`. It is one of these
 ${table(['Reason', 'Meaning'], meanings(STATUS_REASONS))}
 ## Actions
 
-Each of an item's [\`ways\`](status.md#exit-codes-and-json) has one of these as its \`action\`. Later releases may add actions.
+Each of an item's [\`ways\`](monitoring.md#exit-codes-and-json) has one of these as its \`action\`. Later releases may add actions.
 
 ${table(['Action', 'Meaning'], meanings(ACTIONS))}`
 }

@@ -105,7 +105,7 @@ export async function certificates(life: Life): Promise<void> {
 
 export async function addHost(life: Life): Promise<void> {
   const site = life.random('site').pick(life.state.sites)
-  await join(life, site, lineOf('hosts', '## Add a host', 'member add'))
+  await join(life, site, lineOf('operations', '## Add a host', 'member add'))
 }
 
 export async function replaceHost(life: Life): Promise<void> {
@@ -115,11 +115,11 @@ export async function replaceHost(life: Life): Promise<void> {
   if (random.chance(0.5)) await powerOff(life, old)
   else {
     if (old === (await leaderOf(life, site))) await life.type(old, lineOf('quick-start', '7. Try it', 'switchover'))
-    await life.type(old, inText('hosts', 'systemctl disable --now matriarch'))
+    await life.type(old, inText('operations', 'systemctl disable --now matriarch'))
   }
   site.servers = site.servers.filter((name) => name !== old)
   await leaderOf(life, site)
-  const replace = lineOf('hosts', '## Replace a host', 'member replace')
+  const replace = lineOf('operations', '## Replace a host', 'member replace')
   await join(life, site, adapted(replace, { '192.0.2.11': addressOf(old) }))
 }
 
@@ -138,7 +138,7 @@ async function join(life: Life, site: Site, command: string): Promise<void> {
   for (const { servers } of life.state.sites.filter((one) => one !== site))
     await life.type(life.random('admit').pick(servers), forServers(admit, site.servers))
   await life.copy(at, name, name)
-  await life.type(name, adapted(lineOf('hosts', '## Add a host', 'install'), { db4: name }))
-  await life.type(name, lineOf('hosts', '## Add a host', 'systemctl'))
+  await life.type(name, adapted(lineOf('operations', '## Add a host', 'install'), { db4: name }))
+  await life.type(name, lineOf('operations', '## Add a host', 'systemctl'))
   await pointApplication(life)
 }
