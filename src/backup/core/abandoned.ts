@@ -24,7 +24,11 @@ function beginnings(last: Timeline, history: string): ReadonlyMap<Timeline, Time
   return new Map(lines.map((line, i) => [lines[i + 1]?.timeline ?? last, line]))
 }
 
-/** @returns a description of the abandoned WAL in the archive, or `null` if nothing is proved to be harmful */
+/**
+ * Only segment names and history files are compared. They cannot show abandoned WAL that ends within the segment of a promotion, nor a timeline
+ * that began at the same position and with the same ID as the cluster's.
+ * @returns a description of the abandoned WAL in the archive, or `null` if nothing is proved to be harmful
+ */
 export function abandonedIn({ runs, histories, segmentBytes }: WalArchive, living: Living): string | null {
   const archived = [...runs.keys(), ...histories.keys()]
   const later = archived.find((one) => one > living.timeline)

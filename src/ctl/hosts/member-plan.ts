@@ -168,6 +168,7 @@ function unknownHost(named: string, { running }: MemberFacts, known: readonly st
   return `${named} is neither the name of a running member nor the address of a host of this cluster${hint}`
 }
 
+/** The leader must not leave, nor a host whose agent runs and would rejoin, nor one without which the running voters are no majority. */
 function whyNotLeave(address: string, { own, running, leader, group }: MemberFacts): string | null {
   const name = running.find((one) => one.address === address)?.name ?? address
   if (address === own.address) return `${name} is this host: run the command on a host that stays`

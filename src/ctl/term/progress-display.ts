@@ -8,7 +8,10 @@ const REDRAW_MS = 500
 /** A pipe or a log file gets one line at this interval. */
 const LOG_EVERY_MS = 10_000
 
-/** The progress of a long operation, on standard error: one line that changes on a terminal, a line now and then in a pipe. */
+/**
+ * The progress of a long operation, on standard error: one line that changes on a terminal, a line now and then in a pipe.
+ * The time left needs a known total, which pg_basebackup, pgBackRest backups, restored files and some steps of pg_upgrade have.
+ */
 export class ProgressDisplay {
   readonly #session: Pick<Session, 'terminal' | 'clock'>
   readonly #line: LiveLine

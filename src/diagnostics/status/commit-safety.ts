@@ -29,7 +29,11 @@ export function synchronousLossText(facts: ClusterFacts, leader: HeardMember, su
   return silent ? `whether commits are lost is unknown, because ${silent.name} does not report its settings` : NO_LOSS
 }
 
-/** Whether the primary's settings ensure that no commit is acknowledged before it is on a standby that an election would find. */
+/**
+ * Whether the primary's settings ensure that no commit is acknowledged before it is on a standby that an election would find.
+ * Besides a named standby, that needs `fsync`, no default of `synchronous_commit` that skips standbys, and no voter that runs Patroni or an old
+ * release.
+ */
 export function doCommitsWait({ fsync, standbyNames, localCommitSources }: CommitSettings, cluster: Cluster): boolean {
   const hasStandbys = Boolean(parseStandbyNames(standbyNames)?.count)
   return fsync && hasStandbys && localCommitSources.length === 0 && olderVoters(cluster).length === 0

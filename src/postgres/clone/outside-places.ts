@@ -111,6 +111,10 @@ async function isLeftOver(place: string, entry: RegExp): Promise<boolean> {
   return entries.length > 0 && entries.every((name) => entry.test(name)) && !(await isInUse(place))
 }
 
+/**
+ * Renames a directory that blocks a new copy to `.failed`. That fails for a mount point or below a read-only parent, and the DBA must then empty
+ * it.
+ */
 async function setAside(place: string, what: string, log: Log): Promise<void> {
   try {
     const aside = await renameAside(place, '.failed', 'replace')

@@ -39,7 +39,11 @@ type Finding = readonly [name: string, rest: string]
 
 const NAMES_MOST = 6
 
-/** The report of settings that have no effect; `null`: there are none. */
+/**
+ * The report of settings that have no effect; `null`: there are none.
+ * Dropped lines, new lines in included files and changes of `bootstrap.dcs` are known only from memory, so a restart of the agent ends their
+ * report.
+ */
 export function idleEditsText(facts: EditFacts): string | null {
   const groups = new Map<string, Set<string>>()
   for (const [name, rest] of [...inServerFiles(facts), ...inConfiguration(facts)])

@@ -117,6 +117,7 @@ function blockingSenders({ senders, phaseMs, stalledMs }: StopFacts, limits: Sto
     .slice(0, 1)
 }
 
+/** While the stop holds up the cluster's writes, the archiver gets `retry_timeout` for one file and `ttl` in all. The rest is archived later. */
 function afterCheckpoint(facts: StopFacts, { retryTimeoutMs, ttlMs }: StopLimits): StopStep {
   const { senders, stalledMs, phaseMs, blocksWrites } = facts
   if (blocksWrites) return { kind: stalledMs >= retryTimeoutMs || phaseMs >= ttlMs ? 'skip-rest' : 'wait' }

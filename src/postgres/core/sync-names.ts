@@ -38,7 +38,10 @@ export function writtenSyncNames(
   return settings.synchronousModeStrict && isPrimary ? STRICT_PLACEHOLDER : null
 }
 
-/** Whether the server takes its value from `standbySyncNames`, which no copy of the data may inherit. */
+/**
+ * Whether the server takes its value from `standbySyncNames`, which no copy of the data may inherit.
+ * Without strict mode that needs a third member that may be synchronous, because the former primary may be lost.
+ */
 export function usesStandbyNames({ settings, role, syncNames, hasOtherStandbys = false }: SyncNamesFacts): boolean {
   const mayHaveToWait = settings.synchronousModeStrict || hasOtherStandbys
   return role === 'replica' && !syncNames && syncMode(settings) !== 'off' && mayHaveToWait

@@ -25,7 +25,11 @@ interface Folder {
   readonly names: readonly string[]
 }
 
-/** @returns the suspect files of a stopped primary, as paths from the data directory */
+/**
+ * A leftover behind the OID counter is not found, nor one on a replica that has copied it. After an OID wraparound, a false suspicion can cost a
+ * needless copy.
+ * @returns the suspect files of a stopped primary, as paths from the data directory
+ */
 export async function findLeftovers(
   parts: ReplayParts,
   control: ControlData,

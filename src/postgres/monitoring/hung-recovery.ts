@@ -27,6 +27,10 @@ export function nextIdleness(
   return before?.mark === mark ? before : { mark, since: now }
 }
 
+/**
+ * Outside a pause, the agent cures a hung recovery by ending the checkpointer, so that it begins again. Where `/proc/PID/wchan` cannot be read,
+ * no process counts as idle, and the hang goes unnoticed.
+ */
 export function isHung(idleness: Idleness | null, now: Instant): boolean {
   return idleness !== null && elapsedMs(idleness.since, now) >= IDLE_MS
 }

@@ -132,6 +132,10 @@ function holders(facts: WalFacts, roomBytes: number): readonly Holder[] {
   ]
 }
 
+/**
+ * A member's slot that is also in `slots` counts as permanent, and a slot in `ignore_slots` is never given up. Nor is the slot of a standby that
+ * the `sync` key, `synchronous_standby_names` or `synchronized_standby_slots` names, because commits or consumers wait until it has that WAL.
+ */
 function standing(slot: RetainingSlot, { view, settings, standstills }: WalFacts, roomBytes: number): SlotStanding {
   const { name } = slot
   // A lost member counts for as long as the `sync` key names it: it may be the only one that can confirm a commit, or take over.
