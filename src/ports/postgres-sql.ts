@@ -15,7 +15,7 @@ export interface ServerSql {
    * the REST server.
    */
   look(signal: AbortSignal): Promise<ObservationOutcome>
-  /** Timeline of a running standby by IDENTIFY_SYSTEM over a local replication connection; `null` when it fails. */
+  /** The timeline that a running standby replays; `null`: it cannot be found out now. */
   identifyTimeline(signal: AbortSignal): Promise<Timeline | null>
   checkpoint(signal: AbortSignal): Promise<'done' | 'failed'>
   /** The oldest open transactions, with the oldest one first; `null`: the server does not answer. */

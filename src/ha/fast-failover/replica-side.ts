@@ -134,10 +134,9 @@ export class ReplicaSide {
     }
   }
 
-  /** Opens the connections that the consents and the leader race use. A login or a TLS handshake costs more than their questions. */
+  /** Opens the connections that the consents and the leader race use. A TLS handshake costs more than their questions. */
   #prepareRace({ ticket }: Vote, { voters }: Heartbeat): void {
-    const { clock, signal, sql, peers } = this.#c
-    void sql.identifyTimeline(signal)
+    const { clock, signal, peers } = this.#c
     const others = voters
       .filter((voter) => voter.ticket !== ticket && !isWitness(voter))
       .map(({ name, url }) => ({ name, apiUrl: url }))

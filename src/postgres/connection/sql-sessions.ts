@@ -33,11 +33,11 @@ import { dataDirectoryVersion, majorNumber } from '../version.ts'
 import { Forks } from '../wal/fork-gap.ts'
 import type { ConnectionKeywords } from './conninfo.ts'
 import { userKeywords } from './credentials.ts'
+import { identifyTimeline } from './identify-timeline.ts'
 import { configuredListening, type Listening, type LocalAddress, localAddress } from './local-address.ts'
 import { Logins } from './logins.ts'
 import { askReadiness, isNotThereYet, type Readiness } from './readiness.ts'
 import { askOnce, failureText, type SqlConnection, type SqlConnector, type SqlOutcome, type SqlRow } from './sql.ts'
-import { TimelineSession } from './timeline-session.ts'
 
 const MONITOR_OPTIONS = '-c statement_timeout=2000 -c pg_stat_statements.track=none'
 /**
@@ -91,7 +91,6 @@ export class SqlSessions implements ServerSql {
   readonly heartbeat: SqlConnection
   /** The connection of the REST server. */
   readonly #restapi: SqlConnection
-  readonly timelines: TimelineSession
   readonly logins: Logins
   readonly #forks: Forks
   readonly #enforcement = new SyncEnforcement(processStat)
@@ -122,10 +121,6 @@ export class SqlSessions implements ServerSql {
     this.#forks = new Forks(context)
     this.heartbeat = this.#monitor('heartbeat')
     this.#restapi = this.#monitor('restapi')
-    this.timelines = new TimelineSession(this.#context, {
-      replication: () => ({ ...userKeywords(context.config().postgresql.replication), ...this.address.replication }),
-      superuser: () => this.superuserKeywords,
-    })
     this.heartbeat.onLost(() => {
       server.suspect()
       this.#keepHeartbeat()
@@ -211,7 +206,6 @@ export class SqlSessions implements ServerSql {
     if (this.heartbeat.isOpen || this.#restapi.isOpen) this.#context.log.info('The agent disconnects from PostgreSQL')
     this.heartbeat.close()
     this.#restapi.close()
-    this.timelines.close()
   }
 
   /** A statement on the connection of the HA cycle. @returns `null`: there is no answer */
@@ -347,9 +341,8 @@ export class SqlSessions implements ServerSql {
 
   // -- statements
 
-  /** Asks the server with IDENTIFY_SYSTEM, which is the only way to learn the timeline of a standby that receives no WAL. */
   identifyTimeline(signal: AbortSignal): Promise<Timeline | null> {
-    return this.timelines.identify(() => ['replica', 'promoted'].includes(this.#server.role), signal)
+    return identifyTimeline(this.#context, this, signal)
   }
 
   /**

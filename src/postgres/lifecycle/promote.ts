@@ -46,7 +46,6 @@ export async function promoteServer(
     const state = await clusterState(parts, dataDir, signal)
     if (state === 'in production') {
       server.becomes('primary')
-      parts.sql.timelines.close()
       await forgetPromotion(dataDir)
       await forgetFormerPrimary(dataDir)
       return 'promoted'
