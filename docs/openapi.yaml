@@ -3873,6 +3873,9 @@ components:
             heard_timeline:
               description: A timeline that its agent has heard of and the DCS lacks, as after a restore of the DCS
               type: integer
+            promotion_failed:
+              description: It has given the leader lock up because it could not be promoted, and has seen no primary since
+              type: boolean
             replay_waits:
               description: Its replay is delayed or paused, and until that ends it connects to no new leader
               type: boolean
@@ -4283,6 +4286,15 @@ components:
                   member: {type: string}
                   port: {type: string, enum: [rest, postgres]}
             checkup_pending: {type: boolean, description: Its agent has not checked the libraries and collation versions since it started}
+            wait:
+              description: What keeps this member from taking the free leader lock, or from being promoted (waits.md)
+              type: object
+              required: [name, because, left_ms, outlook]
+              properties:
+                name: {type: string, description: Later versions may add names}
+                because: {type: string}
+                left_ms: {type: [integer, 'null'], description: Null if the wait has no time limit}
+                outlook: {type: string, description: 'What follows at the limit, or why there is none'}
             agent_stopping: {type: boolean, description: Its agent is shutting down}
             fast_failover:
               type: [object, 'null']

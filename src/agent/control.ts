@@ -139,7 +139,7 @@ function memberStatus({
 }: ControlParts): MemberStatus {
   const { memory, actions, postgres, configuration, sql, fence, name, problems } = ha
   const { store, position, report, settings } = memory
-  const { view, proof, isIncomplete, heardTimeline } = voterFacts(ha)
+  const { view, proof, isIncomplete, heardTimeline, promotionFailed } = voterFacts(ha)
   return {
     name,
     scope,
@@ -174,6 +174,8 @@ function memberStatus({
     walProof: proof,
     isIncomplete,
     heardTimeline,
+    promotionFailed,
+    wait: memory.wait,
     localTimeline: position.timeline,
     onDeadTimeline: isOnDeadTimeline(ha),
     nextRunAt: loop.nextRunAt,

@@ -112,9 +112,12 @@ function lacksStandby({ name, view, settings }: MemberStatus, seen: Observation)
   return usable.length < (seen.inRecovery ? Math.max(needed, 1) : needed)
 }
 
-function votePart({ view, walProof = null, isIncomplete, heardTimeline }: MemberStatus, seen: Observation): JsonObject {
+function votePart(
+  { view, walProof = null, isIncomplete, heardTimeline, promotionFailed }: MemberStatus,
+  seen: Observation,
+): JsonObject {
   if (!seen.inRecovery || isIncomplete === undefined) return {}
-  return { vote: printVote(voteOf(seen, { view, proof: walProof, isIncomplete, heardTimeline })) }
+  return { vote: printVote(voteOf(seen, { view, proof: walProof, isIncomplete, heardTimeline, promotionFailed })) }
 }
 
 /**

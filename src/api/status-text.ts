@@ -36,6 +36,8 @@ const IS_SHOWN: Readonly<Record<keyof MemberStatus, boolean>> = {
   walProof: true,
   isIncomplete: true,
   heardTimeline: true,
+  promotionFailed: true,
+  wait: false,
   localTimeline: true,
   nextRunAt: false,
   longAction: false,

@@ -145,6 +145,8 @@ export interface MemberStatus {
     }
     /** A timeline that its agent has heard of and the DCS lacks, as after a restore of the DCS */
     readonly heard_timeline?: number
+    /** It has given the leader lock up because it could not be promoted, and has seen no primary since */
+    readonly promotion_failed?: boolean
     /** Its replay is delayed or paused, and until that ends it connects to no new leader */
     readonly replay_waits?: boolean
     /** Its data directory may lack WAL that it has confirmed; see the problem wal_incomplete */
@@ -485,6 +487,16 @@ export interface MemberReport {
     }>
     /** Its agent has not checked the libraries and collation versions since it started */
     readonly checkup_pending?: boolean
+    /** What keeps this member from taking the free leader lock, or from being promoted (waits.md) */
+    readonly wait?: {
+      /** Later versions may add names */
+      readonly name: string
+      readonly because: string
+      /** Null if the wait has no time limit */
+      readonly left_ms: number | null
+      /** What follows at the limit, or why there is none */
+      readonly outlook: string
+    }
     /** Its agent is shutting down */
     readonly agent_stopping?: boolean
     /** On the leader, the present state of fast failover. Null if the setting is off */

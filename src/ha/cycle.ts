@@ -2,7 +2,9 @@
  * One HA cycle. The agent reads the DCS, gathers the facts, names its situation, and carries out that situation's duty; see `situation/`.
  * Afterwards it does the upkeep that no election depends on, and publishes its member key.
  */
+
 import { EMPTY_VIEW } from '../cluster/keys/view.ts'
+import { dropStaleWait } from './current-wait.ts'
 import { beginCycle } from './local-server.ts'
 import { publishMember } from './member-key.ts'
 import { type CycleResult, result } from './messages.ts'
@@ -23,7 +25,9 @@ export function runCycle(ha: Ha, signal: AbortSignal): Promise<CycleResult> {
   return ha.mutex.run(async () => {
     const { journal, clock } = ha
     const startedAt = clock.now()
+    const { wait } = ha.memory
     const outcome = await guarded(ha, () => cycle(ha, signal))
+    dropStaleWait(ha, wait)
     const text = ha.memory.settings.paused ? `PAUSE: ${outcome.text}` : outcome.text
     try {
       journal.endCycle({ rule: outcome.rule, text, startedAt, endedAt: clock.now() })

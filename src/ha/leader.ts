@@ -9,6 +9,7 @@ import { type CycleResult, result } from './messages.ts'
 import { unlessDiskHangs } from './progress/disk-wait.ts'
 import { endStalledPrimary } from './progress/stalled-primary.ts'
 import { checkpointAfterPromotion } from './promotion/first-checkpoint.ts'
+import { watchPromotionRequest } from './promotion/passing-on.ts'
 import { finishSlowPromotion } from './promotion/stuck-promotion.ts'
 import { waitOrFailOver } from './recovery/starting.ts'
 import { handleRequestAsLeader, manualFailover } from './requests/failover-request.ts'
@@ -59,7 +60,8 @@ export async function serveAsPrimary(
 export async function watchLongAction(c: Cycle, { action }: Survey): Promise<CycleResult> {
   // An in-place upgrade handles a failure of its primary itself, so it is not interrupted.
   if (!action || action.kind === 'upgrade') return result('kept-lock-during-action', action?.text ?? '')
-  return (await endStalledPrimary(c)) ?? waitOrFailOver(c, { action })
+  const passed = action.kind === 'promote' ? await watchPromotionRequest(c) : null
+  return passed ?? (await endStalledPrimary(c)) ?? waitOrFailOver(c, { action })
 }
 
 /**

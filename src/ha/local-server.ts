@@ -1,5 +1,7 @@
 import { slotName } from '../cluster/connections/slot-name.ts'
 import { isStarting } from '../cluster/instance.ts'
+import type { Member } from '../cluster/keys/member.ts'
+import { memberAddress } from '../cluster/reports/member-rows.ts'
 import { type Lsn, maxLsn } from '../cluster/wal/lsn.ts'
 import type { Timeline } from '../cluster/wal/timeline.ts'
 import { observedWalEnd, runOf, type WalEnd } from '../cluster/wal/wal-end.ts'
@@ -68,6 +70,16 @@ export function walPosition(seen: Observation): Lsn {
 /** Whether WAL has arrived since the previous cycle. */
 export function isReceiving({ position }: Pick<Memory, 'position'>, seen: Observation | null): boolean {
   return seen?.walReceiver?.status === 'streaming' && walPosition(seen) > (position.previousLsn ?? walPosition(seen))
+}
+
+/**
+ * Whether this standby streams from `member`. The sender's address is compared, because a WAL receiver still reports `streaming` while it waits
+ * for a lost primary.
+ */
+export function streamsFrom({ walReceiver }: Observation, member: Member): boolean {
+  const { host, port } = memberAddress(member)
+  const sender = walReceiver?.status === 'streaming' ? walReceiver.sender : null
+  return sender?.host.toLowerCase() === host && Number(sender?.port) === port
 }
 
 /** Call this when a promotion begins, because from then on the next commit may be on another timeline. */

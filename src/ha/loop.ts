@@ -5,7 +5,6 @@ import { elapsedMs, type Instant, later } from '../cluster/time.ts'
 import { withBudget } from '../ports/clock.ts'
 import type { StoreEvent } from '../ports/dcs.ts'
 import { runCycle } from './cycle.ts'
-import { raceBackoffLeftMs } from './leadership/election.ts'
 import { isLeader } from './lock/lease.ts'
 import { type CycleResult, isHeartbeat } from './messages.ts'
 import { watchDiskBetweenCycles } from './progress/quick-stall.ts'
@@ -102,12 +101,10 @@ export class Loop {
     else this.#delayMs = delayMs
   }
 
-  #timeToNext(ha: Pick<Ha, 'memory' | 'clock' | 'actions' | 'alarm' | 'postgres'>, now: Instant): number {
-    const { memory, actions, postgres } = ha
+  #timeToNext(ha: Pick<Ha, 'actions' | 'alarm' | 'postgres'>, now: Instant): number {
+    const { actions, postgres } = ha
     let untilMs = elapsedMs(now, this.nextRunAt)
     if (ha.alarm.at !== null) untilMs = Math.min(untilMs, Math.max(elapsedMs(now, ha.alarm.at), 0))
-    const view = memory.store.view
-    if (view && !isLocked(view)) untilMs = Math.min(untilMs, raceBackoffLeftMs(ha) ?? untilMs)
     if (actions.running === null && isStarting(postgres.state)) untilMs = Math.min(untilMs, STARTING_LOOK_MS)
     return untilMs
   }

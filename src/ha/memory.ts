@@ -1,3 +1,4 @@
+import type { Wait } from '../cluster/reports/waits.ts'
 import type { ClusterSettings } from '../cluster/settings/settings.ts'
 import type { Timeline } from '../cluster/wal/timeline.ts'
 import type { Bootstrapping } from './state/bootstrapping.ts'
@@ -30,6 +31,8 @@ export interface Memory {
   wal: OwnWal
   report: OwnReport
   freeLock: FreeLock
+  /** What keeps this member from taking the free lock, or from being promoted. */
+  wait: Wait | null
   bootstrap: Bootstrapping
   start: ServerStart
   promotion: Promotion

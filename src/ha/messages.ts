@@ -101,7 +101,8 @@ const TEXTS = {
   'promotion-postponed-standbys': (reason: string) => `Postponing promotion: ${reason}`,
   'promotion-postponed-votes': (reason: string) => `Postponing promotion: ${reason}`,
   'lock-released-votes': (reason: string) => `released the leader key before the promotion: ${reason}`,
-  'promotion-postponed-timeline': () => 'Postponing promotion because its timeline could not be reserved in DCS',
+  'promotion-postponed-timeline': (reason: string) => `Postponing promotion because ${reason}`,
+  'lock-passed-on': (reason: string) => `released the leader key for a member with the same WAL, because ${reason}`,
   'stuck-promotion-handed-over': () =>
     'stopped PostgreSQL because its promotion is stuck and another member has the same WAL',
   'lock-released-promotion': () => 'released leader key voluntarily as PostgreSQL ended while it was promoted',

@@ -35,6 +35,7 @@ export function newMemory(
     wal: { isRead: false, doubt: null },
     report: NO_REPORT,
     freeLock: NO_FREE_LOCK,
+    wait: null,
     bootstrap: NO_BOOTSTRAP,
     start: NO_START,
     promotion: NO_PROMOTION,

@@ -48,6 +48,7 @@ function statusIn(name: string, document: Json | undefined): PeerStatus {
     lsn: vote?.walEnd ?? walEnd(inRecovery ? receivedOrReplayed(wal) : ZERO_LSN),
     ...(vote ? { follows: vote.follows } : {}),
     ...(vote?.replayed ? { replayed: vote.replayed } : {}),
+    ...(vote?.promotionFailed ? { promotionFailed: true } : {}),
     ...(vote?.heardTimeline ? { heardTimeline: vote.heardTimeline } : {}),
     ...(vote?.replayWaits ? { replayWaits: true } : {}),
     role,

@@ -7,6 +7,7 @@ import type { Seen } from '../cluster/reports/journal-event.ts'
 import type { MemberProblem } from '../cluster/reports/member-problem.ts'
 import type { ProgressVerdict } from '../cluster/reports/progress.ts'
 import type { Voter } from '../cluster/reports/vote.ts'
+import type { Wait } from '../cluster/reports/waits.ts'
 import type { Amount } from '../cluster/reports/work-progress.ts'
 import type { ClusterSettings } from '../cluster/settings/settings.ts'
 import type { SilenceReport } from '../cluster/silences.ts'
@@ -91,6 +92,9 @@ export interface MemberStatus {
   readonly walProof?: Voter['proof']
   readonly isIncomplete?: Voter['isIncomplete']
   readonly heardTimeline?: Voter['heardTimeline']
+  readonly promotionFailed?: Voter['promotionFailed']
+  /** What keeps this member from taking the free lock, or from being promoted. */
+  readonly wait?: Wait | null
   /** Cached timeline of a replica. */
   readonly localTimeline: Timeline | null
   /** When the next (or the running) cycle was due. */

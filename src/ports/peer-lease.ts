@@ -1,3 +1,4 @@
+import type { Member } from '../cluster/keys/member.ts'
 import type { FastFailoverState, LeaseTerms, PeerLeaseAnswer, PeerLeaseRequest } from '../cluster/keys/peer-lease.ts'
 import type { Version } from '../cluster/keys/stored.ts'
 import type { SilenceReport } from '../cluster/silences.ts'
@@ -83,6 +84,10 @@ export interface FastFailoverHooks {
    * result is `null`.
    */
   revokedLeader(): string | null
+  /** The former leader if its server has answered after its peer lease had ended, so that no lease guard has suspended it. */
+  unfencedLeader(): Member | null
+  /** Waits until a former leader's server that still runs has had the time to answer. A lost host causes no wait. */
+  awaitFenceCheck(signal: AbortSignal): Promise<void>
   /** Runs `write`, which creates the leader key, once no peer lease binds this member's server. */
   gateCreation(budget: Budget, write: () => Promise<StoreOutcome<Lease>>): Promise<StoreOutcome<Lease>>
   /** Runs `renew`, and passes on its success only if the leader key cannot have been revoked. */

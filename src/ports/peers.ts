@@ -34,8 +34,10 @@ export type PeerStatus =
        */
       readonly follows?: string | null
       readonly replayed?: ReplayPoint
+      /** A timeline that the member knows to exist and the DCS lacks, as after a restore of the DCS. */
       readonly heardTimeline?: Timeline
       readonly replayWaits?: true
+      readonly promotionFailed?: true
       readonly role: Role | null
       readonly timeline: Timeline | null
       readonly tags: Tags

@@ -1,3 +1,4 @@
+import { waitJson } from '../../cluster/reports/waits.ts'
 import { progressDocument } from '../../cluster/reports/work-progress.ts'
 import { syncMode } from '../../cluster/settings/settings.ts'
 import type { JsonObject } from '../../cluster/text/json.ts'
@@ -47,6 +48,7 @@ export async function memberDocument(call: ReadingCall): Promise<JsonObject> {
       store_heard_ms_ago: Math.round(insight.storeHeardMsAgo()),
       ...(insight.isStoreSilent() ? { store_silent: true } : {}),
       action: now.longAction,
+      ...waitJson(now.wait, clock.now()),
       upstream: upstreamOf(observation),
       ...(stuck ? { stuck_ms: Math.round(stuck.forMs), stuck_on: stuck.on } : {}),
       ...(insight.isServerSuspended() ? { suspended: true } : {}),

@@ -20,6 +20,8 @@ export interface Vote {
   readonly heardTimeline?: Timeline
   /** The standby's replay is delayed or paused. Until that ends, PostgreSQL connects to no new leader. */
   readonly replayWaits?: true
+  /** The standby has given the lock up because it could not be promoted, and has seen no primary since. */
+  readonly promotionFailed?: true
 }
 
 interface Address {
@@ -40,19 +42,21 @@ export interface Voter {
   readonly proof: WalProof | null
   readonly isIncomplete: boolean | null
   readonly heardTimeline?: Timeline | undefined
+  readonly promotionFailed?: boolean | undefined
 }
 
 /**
  * Builds a standby's vote. One SQL statement has read both its WAL position and the server that it streams from. So if the vote names a new leader in
  * `follows`, the position includes all WAL that the standby confirmed to the earlier primary.
  */
-export function voteOf(seen: Standby, { view, proof, isIncomplete, heardTimeline }: Voter): Vote {
+export function voteOf(seen: Standby, { view, proof, isIncomplete, heardTimeline, promotionFailed }: Voter): Vote {
   return {
     walEnd: isIncomplete === false ? provenWalEnd(seen, proof) : null,
     isIncomplete: isIncomplete === true,
     follows: view && followedLeader(seen, view),
     ...(proof?.replayed && proof.run === runOf(seen) ? { replayed: proof.replayed } : {}),
     ...(heardTimeline ? { heardTimeline } : {}),
+    ...(promotionFailed ? { promotionFailed } : {}),
     ...(seen.replayDelayed || seen.replayPaused ? { replayWaits: true } : {}),
   }
 }
@@ -79,6 +83,7 @@ export function printVote(vote: Vote): JsonObject {
     ...(vote.isIncomplete ? { incomplete: true } : {}),
     ...(vote.replayed ? { replayed: { location: vote.replayed.lsn, timeline: vote.replayed.timeline } } : {}),
     ...(vote.heardTimeline ? { heard_timeline: vote.heardTimeline } : {}),
+    ...(vote.promotionFailed ? { promotion_failed: true } : {}),
     ...(vote.replayWaits ? { replay_waits: true } : {}),
   }
 }
@@ -94,6 +99,7 @@ export function parseVote(value: Json | undefined): Vote | null {
     isIncomplete: value['incomplete'] === true,
     follows: typeof follows === 'string' ? follows : null,
     ...parseReplayed(value['replayed']),
+    ...(value['promotion_failed'] === true ? { promotionFailed: true } : {}),
     ...(value['replay_waits'] === true ? { replayWaits: true } : {}),
     ...(heardTimeline ? { heardTimeline } : {}),
   }

@@ -14,6 +14,7 @@ import type { CommitSettings } from '../../ports/postgres-sql.ts'
 import type { Warmth } from '../../ports/warming.ts'
 import { Fields } from './fields.ts'
 import { readOtherSiteReport } from './other-site-report.ts'
+import { type ReportedWait, readWait } from './waits.ts'
 
 /**
  * A member's own status, from `GET /patroni`. A Matriarch agent adds the part `dashboard` in `GET /dashboard/member`. Positions and sizes
@@ -68,6 +69,7 @@ export interface MemberReport {
   readonly isCheckupPending: boolean
   /** Its agent was told to end, and still answers while the poolers pause their clients. */
   readonly isAgentStopping: boolean
+  readonly wait: ReportedWait | null
   readonly isStreaming: boolean
   /** The address from which it gets WAL. */
   readonly upstream: string | null
@@ -165,6 +167,7 @@ export function readReport(document: Json | undefined): MemberReport | null {
       return member !== null && (port === 'rest' || port === 'postgres') ? { member, port } : null
     }),
     isCheckupPending: own.flag('checkup_pending'),
+    wait: readWait(own.in('wait')),
     isAgentStopping: own.flag('agent_stopping'),
     isStreaming: all.text('replication_state') === 'streaming',
     upstream: own.text('upstream'),

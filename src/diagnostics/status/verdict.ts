@@ -20,6 +20,7 @@ import {
 import { sharedProblem } from './outsiders.ts'
 import { failoverWords, hasStall, stallWords } from './stalls.ts'
 import type { Verdict, VerdictCode } from './verdict-codes.ts'
+import { outlookWords, waitWords } from './waits.ts'
 
 /** One rule of the table. `judge` returns `null` if the rule does not apply. */
 interface VerdictRule {
@@ -107,16 +108,20 @@ export const VERDICT_RULES: readonly VerdictRule[] = [
   }),
   ofLeader('the promotion of the leader waits for replay', ({ name, report }) =>
     report.inRecovery && hasStall(report, 'replay_stuck')
-      ? say('not-writable', `${name} has the lock. Its promotion cannot finish while WAL replay is stuck.`)
+      ? say(
+          'not-writable',
+          `${name} has the lock. Its promotion cannot finish while WAL replay is stuck.${outlookOf(report)}`,
+        )
       : null,
   ),
   ofLeader('the leader waits until its standbys have its WAL', ({ name, report }) => {
     const wait = report.problems.find(({ code }) => code === 'clients_not_admitted')
-    return wait ? say('not-writable', `${name} leads. ${wait.text}.`) : null
+    return wait ? say('not-writable', `${name} leads. ${wait.text}.${outlookOf(report)}`) : null
   }),
-  ofLeader('the leader is being promoted', ({ name, report }) =>
-    report.inRecovery ? say('not-writable', `${name} has the lock and is being promoted.`) : null,
-  ),
+  ofLeader('the leader is being promoted', ({ name, report: { inRecovery, wait } }) => {
+    const state = wait ? `is not promoted yet. ${waitWords('It', wait)}` : 'is being promoted.'
+    return inRecovery ? say('not-writable', `${name} has the lock and ${state}`) : null
+  }),
   ofLeader('nothing reaches the disk of the leader', ({ name, report }) =>
     report.stuck?.on === 'disk'
       ? say(
@@ -219,6 +224,14 @@ export const VERDICT_RULES: readonly VerdictRule[] = [
     judge(facts) {
       const heard = heardMembers(facts)
       const owner = lockOwner(facts.view)
+      const held =
+        owner === null &&
+        heard.find(
+          ({ report }) =>
+            report.wait?.name === 'living primary' || (report.wait?.name === 'old lease' && report.isStreaming),
+        )
+      if (held && held.report.wait)
+        return say('not-known', `No member has the lock. ${waitWords(held.name, held.report.wait)}`)
       const isSure = heard.length === facts.members.length || (isFree(facts) && !isFed(facts))
       if (!isSure || (owner !== null && !heard.some(({ name }) => name === owner))) return null
       if (facts.view.initialize === null && sharedProblem(facts, 'bootstrap_waits'))
@@ -240,6 +253,9 @@ export const VERDICT_RULES: readonly VerdictRule[] = [
           'no-primary',
           `${last ?? 'The last primary'} was shut down cleanly, and no eligible replica has all of its WAL.`,
         )
+      const first = heard.find(({ name }) => name === next[0])
+      if (first?.report.wait)
+        return say('no-primary', `No member has the lock. ${waitWords(first.name, first.report.wait)}`)
       // A new agent waits for a peer lease to end, and in asynchronous mode for returning members that may have more WAL.
       const mayWait = facts.settings.peerLeaseMs !== null || syncMode(facts.settings) === 'off'
       const when = mayWait ? 'now, or within ttl if it has just started or reached the DCS again' : 'now'
@@ -312,6 +328,8 @@ export function verdictOf(facts: ClusterFacts): Verdict {
   const store = hearsStore(facts) ? '' : ` The DCS has not answered for ${spanText(facts.storeHeardMsAgo)}.`
   return paused(facts, say('not-known', `${facts.teller} cannot tell whether there is a primary.${unheard}${store}`))
 }
+
+const outlookOf = ({ wait }: HeardMember['report']): string => (wait ? ` ${outlookWords(wait)}` : '')
 
 function say(code: VerdictCode, sentence: string): Verdict {
   return { code, sentence }

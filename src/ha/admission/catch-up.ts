@@ -1,5 +1,6 @@
 import { isSyncLeader, isSyncMember } from '../../cluster/keys/sync-state.ts'
 import { memberNamed } from '../../cluster/keys/view.ts'
+import { endlessWait, type Wait } from '../../cluster/reports/waits.ts'
 import { elapsedMs, later } from '../../cluster/time.ts'
 import { maxLsn } from '../../cluster/wal/lsn.ts'
 import type { Timeline } from '../../cluster/wal/timeline.ts'
@@ -36,7 +37,7 @@ const REPORT_MS = 2000
  * @param heard the statuses that the voters have reported in this cycle, since the lock was taken
  * @returns why the leader goes on waiting for its standbys; `null`: it may be promoted
  */
-export async function letStandbysCatchUp(c: Scope, heard: readonly PeerStatus[] = []): Promise<string | null> {
+export async function letStandbysCatchUp(c: Scope, heard: readonly PeerStatus[] = []): Promise<Wait | null> {
   const { memory, clock, log, view } = c
   if (!isSyncLeader(view.sync, c.name))
     noteCrashedLeader(memory, view.status.shutdownLsn === undefined ? view.sync.leader : null)
@@ -48,7 +49,10 @@ export async function letStandbysCatchUp(c: Scope, heard: readonly PeerStatus[] 
     if (waitedMs >= REPORT_MS && c.problems.report('clients_not_admitted', text)) log.warning(text)
     // The next cycle begins at once. That is not needed during a long wait without any standby, because the key of a returning member wakes the loop.
     if (possibleStandbys(c).length > 0 || waitedMs < REPORT_MS) c.alarm.set(clock.now())
-    return verdict.because
+    const { limit, because } = verdict
+    return limit
+      ? { name: limit.name, until: later(clock.now(), limit.leftMs), because }
+      : endlessWait('any standby', because)
   }
   c.problems.report('clients_not_admitted', null)
   const gaveUp = verdict?.kind === 'give up'

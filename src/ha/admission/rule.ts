@@ -10,6 +10,7 @@ import type { Member } from '../../cluster/keys/member.ts'
 import { isSyncLeader, isVoter } from '../../cluster/keys/sync-state.ts'
 import { isNosync } from '../../cluster/keys/tags.ts'
 import { NameSet } from '../../cluster/name-set.ts'
+import { type BoundedWait, WAITS, waitLimitMs } from '../../cluster/reports/waits.ts'
 import { minimumSync, wantedSync } from '../../cluster/settings/settings.ts'
 import type { Lsn } from '../../cluster/wal/lsn.ts'
 import type { Timeline } from '../../cluster/wal/timeline.ts'
@@ -47,10 +48,17 @@ export interface CatchUpVerdict {
   readonly because: string
   /** The answers that are still missing cannot change this verdict. */
   readonly isFinal?: true
+  /** The limit that ends a wait first. It is absent if the wait has none. */
+  readonly limit?: Limit
+}
+
+interface Limit {
+  readonly name: BoundedWait
+  readonly leftMs: number
 }
 
 /** How long the leader waits for members that its commits do not need. */
-export const GRACE_MS = 1000
+export const [GRACE_MS] = WAITS['further standbys'].limit
 
 /** The facts, with the standbys sorted by what they can contribute. */
 interface Tally extends CatchUpFacts {
@@ -67,7 +75,7 @@ interface Tally extends CatchUpFacts {
   readonly needed: number
 }
 
-/** @returns `null` if this rule does not end the wait, so that the next rule is tried */
+/** @returns `null` or a verdict `wait` if this rule does not end the wait now, so that the next rule is tried */
 type CatchUpRule = (tally: Tally) => CatchUpVerdict | null
 
 /** The reasons to end the wait, in their order. The first rule that decides ends it. */
@@ -82,11 +90,16 @@ const CATCH_UP_RULES: readonly CatchUpRule[] = [
 
 export function judgeCatchUp(facts: CatchUpFacts): CatchUpVerdict {
   const tally = tallyOf(facts)
-  for (const rule of CATCH_UP_RULES) {
-    const verdict = rule(tally)
-    if (verdict) return verdict
-  }
-  return { kind: 'wait', because: shortfallText(tally) }
+  const verdicts = CATCH_UP_RULES.flatMap((rule) => rule(tally) ?? [])
+  const [first] = verdicts.toSorted((a, b) => (a.limit?.leftMs ?? 0) - (b.limit?.leftMs ?? 0))
+  return first ?? { kind: 'wait', because: shortfallText(tally) }
+}
+
+/** Waits until `passedMs` has reached the limit of that name, and then gives the verdict `end`. */
+function after(name: BoundedWait, passedMs: number, tally: Tally, end?: CatchUpVerdict): CatchUpVerdict {
+  const leftMs = waitLimitMs(name, tally.settings) - passedMs
+  const because = shortfallText(tally)
+  return leftMs > 0 ? { kind: 'wait', because, limit: { name, leftMs } } : (end ?? { kind: 'give up', because })
 }
 
 function onlyDelayedReplicasLeft(tally: Tally): CatchUpVerdict | null {
@@ -102,10 +115,11 @@ function synchronousStandbysHaveWal(tally: Tally): CatchUpVerdict | null {
  * After `GRACE_MS`, one standby with all of the leader's WAL is enough. While a standby that the `sync` key names is behind, that time starts
  * anew whenever a standby receives WAL.
  */
-function anyCopyAfterGrace({ view, holders, behind, stalledMs, waitedMs }: Tally): CatchUpVerdict | null {
+function anyCopyAfterGrace(tally: Tally): CatchUpVerdict | null {
+  const { view, holders, behind, stalledMs, waitedMs } = tally
   const isVoterBehind = behind.some(({ name }) => isVoter(view.sync, name))
-  if (holders.length === 0 || (isVoterBehind ? stalledMs : waitedMs) < GRACE_MS) return null
-  return { kind: 'replicated', because: `its WAL is on ${names(holders)}` }
+  const end = { kind: 'replicated', because: `its WAL is on ${names(holders)}` } as const
+  return holders.length === 0 ? null : after('further standbys', isVoterBehind ? stalledMs : waitedMs, tally, end)
 }
 
 /** Ends the wait if all awaited standbys need a rewind or a copy. Both repairs need a primary, so waiting for them would be a deadlock. */
@@ -116,19 +130,19 @@ function standbysNeedPrimary({ awaited, end }: Tally): CatchUpVerdict | null {
 
 /** In strict mode the leader waits as long as a standby makes progress. */
 function strictWaitStalled(tally: Tally): CatchUpVerdict | null {
-  const { isStrict, standbys, awaited, settings, stalledMs } = tally
+  const { isStrict, standbys, awaited, stalledMs } = tally
   // Without any other member a primary in strict mode could not commit anyway, so the wait then has no limit.
   if (!isStrict || standbys.length === 0) return null
   // A standby that does not accept connections may itself be waiting for a primary, so the shorter limit applies if all are in that state.
   const isNoneReady = awaited.length > 0 && awaited.every(({ state }) => state !== undefined)
-  const limitMs = isNoneReady ? settings.retryTimeoutMs : settings.ttlMs
-  return stalledMs >= limitMs ? { kind: 'give up', because: shortfallText(tally) } : null
+  return after(isNoneReady ? 'standbys' : 'strict standbys', stalledMs, tally)
 }
 
 /** Without strict mode, progress does not extend the wait, because clients cannot write meanwhile. */
 function waitTimedOut(tally: Tally): CatchUpVerdict | null {
-  const limitMs = tally.awaited.length > 0 ? tally.settings.retryTimeoutMs : GRACE_MS
-  return !tally.isStrict && tally.waitedMs >= limitMs ? { kind: 'give up', because: shortfallText(tally) } : null
+  return tally.isStrict
+    ? null
+    : after(tally.awaited.length > 0 ? 'standbys' : 'further standbys', tally.waitedMs, tally)
 }
 
 function tallyOf(facts: CatchUpFacts): Tally {

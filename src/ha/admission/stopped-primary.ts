@@ -19,7 +19,7 @@ const UNARCHIVED_MAX = 1
 /**
  * Starts a crashed primary as a hot standby if the standbys lack its WAL. It keeps the lock, and is promoted when they have caught up. No
  * acknowledged commit depends on this read-only phase, so it is skipped in two cases in which it would do harm. After a clean shutdown, a start as a
- * standby would empty the unlogged tables. With an archive backlog, that backlog would have to be archived before the start.
+ * standby would empty the unlogged tables. With an archive backlog, that backlog would have to be copied before the start.
  * @param wal where the WAL of the stopped server ends; `null`: it was not measured
  * @returns `null`: the caller starts it as a primary, on its timeline
  */

@@ -1,8 +1,10 @@
 import { isStarting } from '../../cluster/instance.ts'
 import { elapsedMs } from '../../cluster/time.ts'
-import { isFailoverPossible } from '../leadership/successors.ts'
+import { noteGivenBack } from '../leadership/free-lock.ts'
+import { hasUntriedSuccessor } from '../leadership/successors.ts'
 import { observation } from '../local-server.ts'
 import { type CycleResult, result } from '../messages.ts'
+import { waitOrPassOn } from '../promotion/passing-on.ts'
 import type { Idleness } from '../state/idleness.ts'
 import type { Cycle } from '../world.ts'
 import { stepDown } from './step-down.ts'
@@ -28,8 +30,15 @@ export async function endIdlePrimary(c: Cycle): Promise<CycleResult | null> {
   const now = clock.now()
   const since = memory.idleness.since ?? now
   memory.idleness = { since }
-  if (elapsedMs(since, now) < Math.max(settings.primaryStartTimeoutMs, settings.ttlMs)) return null
-  if (!(await isFailoverPossible(c))) return null
+  if (elapsedMs(since, now) < Math.max(settings.primaryStartTimeoutMs, settings.ttlMs)) {
+    // A server that never got the request cannot open for writes, so the lock can move sooner, and without a stop.
+    const isRefused = memory.promotion.failed && postgres.role === 'replica' && !c.fence.isRunning
+    return isRefused
+      ? waitOrPassOn(c, 'obstacle', since, "the request to promote PostgreSQL fails, as its agent's log explains")
+      : null
+  }
+  if (!(await hasUntriedSuccessor(c, {}))) return null
+  noteGivenBack(memory, 'promotion', clock.now())
   await stepDown(c, 'serves no clients')
   return result('stopped-idle-primary')
 }

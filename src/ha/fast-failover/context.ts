@@ -35,6 +35,7 @@ export type PeerLeaseContext = PeerLeasePorts &
     | 'postgres'
     | 'sql'
     | 'recovery'
+    | 'probes'
     | 'dcs'
     | 'peers'
     | 'log'

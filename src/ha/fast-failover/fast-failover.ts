@@ -1,3 +1,4 @@
+import type { Member } from '../../cluster/keys/member.ts'
 import {
   type FastFailoverState,
   isShortTimeout,
@@ -96,6 +97,14 @@ export class FastFailover implements FastFailoverHooks {
 
   revokedLeader(): string | null {
     return this.#replica.revokedLeader()
+  }
+
+  unfencedLeader(): Member | null {
+    return this.#replica.unfencedLeader()
+  }
+
+  awaitFenceCheck(signal: AbortSignal): Promise<void> {
+    return this.#replica.awaitFenceCheck(signal)
   }
 
   async allowsLaunch(): Promise<boolean> {

@@ -9,6 +9,8 @@ const UNINVOLVED: FastFailoverHooks = {
   lostVoters: () => [],
   allowsLaunch: async () => true,
   revokedLeader: () => null,
+  awaitFenceCheck: async () => {},
+  unfencedLeader: () => null,
   gateCreation: (_, write) => write(),
   gateRenewal: (_, renew) => renew(true),
 }

@@ -1,23 +1,28 @@
+import type { Member } from '../../cluster/keys/member.ts'
 import type { Heartbeat, PeerLeaseAnswer, Voter, VoterRequest } from '../../cluster/keys/peer-lease.ts'
 import { memberNamed } from '../../cluster/keys/view.ts'
 import { elapsedMs, type Instant, LONG_AGO, later } from '../../cluster/time.ts'
 import { type Budget, withBudget } from '../../ports/clock.ts'
+import { insideCycleMs } from '../waiting.ts'
 import { did, saw } from '../world.ts'
 import { type PeerLeaseContext, Wakeup } from './context.ts'
 import { isWitness } from './enrollment.ts'
+import { FenceCheck } from './fence-check.ts'
 import { fencedLeader, type Revocation, revocationOf } from './revocation.ts'
-import { DCS_REPEAT_MS, peerTiming, REPLACEMENT_MS, RESTORE_MS } from './timing.ts'
+import { DCS_REPEAT_MS, GUARD_SHARE, peerTiming, REPLACEMENT_MS, RESTORE_MS } from './timing.ts'
 import { judgeRequest, mayBeOutvoted, newVote, type Vote } from './vote.ts'
 
 /** A voter acts on consents only within this time. A DCS that is restored later may show the old version of the leader key again. */
 const REVOKE_WITHIN_MS = RESTORE_MS
-/** How long the old primary's PostgreSQL gets to answer a probe, which would show that it was not suspended. */
+/** A voter that has stalled past the end of its promise gives the old primary this long to show that it runs. */
 const PROBE_MS = 100
 /** How long to wait for another voter's notice of a revocation. The DCS watch may report the deleted leader key before that notice arrives. */
 const NOTICE_MS = 250
 const LEAVING_REPEAT_MS = 50
 /** The voter prepares for the leader race this long before its promise ends. */
 const AHEAD_MS = 150
+/** After this share of the timeout, two heartbeats in a row are missing. */
+const SILENT_SHARE = 0.45
 
 /** A replica's part: it votes, and revokes the leader key when too few voters hear the primary to renew its lease. */
 export class ReplicaSide {
@@ -28,6 +33,7 @@ export class ReplicaSide {
   #watched: string | null = null
   #revoked: string | null = null
   #revocation: Revocation | null = null
+  #check: FenceCheck | null = null
   #consentedAt: Instant = LONG_AGO
   /** When this voter last tried to revoke the leader key, in an unbroken series of attempts. It is set only with a DCS that cannot be restored. */
   #triedAt: Instant = LONG_AGO
@@ -41,12 +47,38 @@ export class ReplicaSide {
   }
 
   readonly revokedLeader = (): string | null =>
-    fencedLeader(this.#revocation, this.#c.memory.store.lockedView?.leader ?? null, this.#c.clock.now())
+    this.#fenceCheck?.isUnfenced
+      ? null
+      : fencedLeader(this.#revocation, this.#c.memory.store.lockedView?.leader ?? null, this.#c.clock.now())
+
+  /** Within `ttl` the lock is free, and the election goes on watching that server by itself. */
+  unfencedLeader(): Member | null {
+    const { clock, memory } = this.#c
+    const check = this.#fenceCheck
+    const vote = this.#vote
+    if (!check?.isUnfenced || !vote || vote.state === 'released') return null
+    // A primary that has rewritten the leader key has disarmed, and runs by right.
+    if (vote.ticket !== this.#revoked && vote.heartbeat?.lock !== memory.store.lockedView?.leader?.version) return null
+    return elapsedMs(check.dueAt, clock.now()) < memory.settings.ttlMs ? check.primary : null
+  }
+
+  async awaitFenceCheck(signal: AbortSignal): Promise<void> {
+    const { clock } = this.#c
+    const leftMs = elapsedMs(clock.now(), this.#fenceCheck?.answerDueAt ?? LONG_AGO)
+    if (leftMs > 0) await clock.sleep(insideCycleMs(this.#c, leftMs), signal)
+  }
+
+  /** The check of the present silence. A new heartbeat outdates it. */
+  get #fenceCheck(): FenceCheck | null {
+    return this.#check?.dueAt === this.#vote?.promisedUntil ? this.#check : null
+  }
 
   receive(request: VoterRequest): PeerLeaseAnswer {
     const { clock, log } = this.#c
     const vote = request.kind === 'enroll' ? this.#enroll(request) : judgeRequest(this.#vote, request, clock.now())
     if (typeof vote === 'string') return { kind: 'refused', reason: vote }
+    if (request.kind === 'consent' && this.#fenceCheck?.showsLife)
+      return { kind: 'refused', reason: "the primary's PostgreSQL still answers this member, or sends it WAL" }
     const isArmedNow = vote.heartbeat !== null && !this.#vote?.heartbeat
     this.#vote = vote
     if (isArmedNow) this.#watch(vote.ticket).catch((error: unknown) => log.error('Unexpected exception', error))
@@ -113,25 +145,39 @@ export class ReplicaSide {
   async #watch(ticket: string): Promise<void> {
     const { clock, signal, memory } = this.#c
     this.#watched = ticket
-    // The probe of the primary's PostgreSQL begins before this voter's promise ends. A lost host never answers the probe, so a later probe would
-    // delay the revocation by all of `PROBE_MS`.
-    let probed: { readonly vote: Vote; readonly takesWrites: Promise<boolean> } | null = null
     while (!signal.aborted && this.#watched === ticket && this.#revoked !== ticket) {
       const vote = this.#vote
       if (vote?.ticket !== ticket || vote.state === 'released' || !vote.heartbeat) return
       const overdueMs = elapsedMs(vote.promisedUntil, clock.now())
-      if (overdueMs < -AHEAD_MS) await clock.sleep(Math.ceil(-overdueMs - AHEAD_MS), signal)
+      const silentAtMs = -vote.timeoutMs * (1 - SILENT_SHARE)
+      if (overdueMs >= silentAtMs && !this.#fenceCheck) this.#beginCheck(vote)
+      const nextMs = overdueMs < silentAtMs ? silentAtMs : -AHEAD_MS
+      if (overdueMs < nextMs) await clock.sleep(Math.ceil(nextMs - overdueMs), signal)
       else if (overdueMs < 0) {
         this.#prepareRace(vote, vote.heartbeat)
-        probed = { vote, takesWrites: this.#takesWrites(vote.leader) }
-        await clock.sleep(Math.ceil(-overdueMs), signal)
-      } else {
-        const early = probed?.vote === vote && overdueMs < PROBE_MS ? probed.takesWrites : true
-        if (this.#leftToRevokeMs(vote) > 0 && !memory.settings.paused)
-          await this.#tryToRevoke(vote, vote.heartbeat, early)
-        await clock.sleep(DCS_REPEAT_MS, signal)
+        // The probe begins as soon as the guard should have acted, so that it does not delay the revocation.
+        const probeMs = Math.min(-overdueMs, vote.timeoutMs / GUARD_SHARE)
+        await clock.sleep(Math.ceil(-overdueMs - probeMs), signal)
+        await this.#probe(Math.max(1, Math.ceil(elapsedMs(clock.now(), vote.promisedUntil))))
+      } else if (this.#leftToRevokeMs(vote) <= 0 || memory.settings.paused) await clock.sleep(DCS_REPEAT_MS, signal)
+      else {
+        if (!this.#fenceCheck?.hasProbed) await this.#probe(PROBE_MS)
+        await this.#tryToRevoke(vote, vote.heartbeat)
+        if (this.#fenceCheck?.showsLife) await this.#probe(DCS_REPEAT_MS)
+        else await clock.sleep(DCS_REPEAT_MS, signal)
       }
     }
+  }
+
+  #beginCheck({ leader, promisedUntil }: Vote): void {
+    const { lockedView } = this.#c.memory.store
+    const primary = lockedView && memberNamed(lockedView, leader)
+    this.#check = primary && new FenceCheck(this.#c, primary, promisedUntil)
+    void this.#check?.measure()
+  }
+
+  #probe(forMs: number): Promise<void> {
+    return this.#fenceCheck?.probe(forMs) ?? this.#c.clock.sleep(forMs, this.#c.signal)
   }
 
   /** Opens the connections that the consents and the leader race use. A TLS handshake costs more than their questions. */
@@ -158,12 +204,8 @@ export class ReplicaSide {
     if (!isDcsRestorable && mayKeyLive && this.#leftToRevokeMs(vote) > 0) this.#triedAt = clock.now()
   }
 
-  /**
-   * @param mayTakeWrites the result of an earlier probe of the primary's PostgreSQL. A `true` is checked again, because the primary's lease may not
-   * have ended at that time.
-   */
-  async #tryToRevoke(vote: Vote, heartbeat: Heartbeat, mayTakeWrites: Promise<boolean> | true): Promise<void> {
-    if ((await mayTakeWrites) && (await this.#takesWrites(vote.leader)))
+  async #tryToRevoke(vote: Vote, heartbeat: Heartbeat): Promise<void> {
+    if (this.#fenceCheck?.showsLife)
       return this.#c.log.info(`Fast failover: no heartbeat from ${vote.leader}, but its PostgreSQL answers`)
     this.#keepTrying(vote)
     const needed = (heartbeat.consents ?? heartbeat.voters.length) - 1
@@ -172,20 +214,6 @@ export class ReplicaSide {
     // This voter consents last, because a consent is final. If it alone has lost the primary for a moment, it can go on acknowledging.
     if (this.receive({ kind: 'consent', ticket: vote.ticket }).kind === 'granted')
       void this.#revoke(vote, heartbeat, [this.#c.name, ...others])
-  }
-
-  /**
-   * Probes the old primary's PostgreSQL. The protocol does not rely on this probe, which catches a primary whose guard was killed together
-   * with its agent.
-   */
-  async #takesWrites(leader: string): Promise<boolean> {
-    const { memory, clock, signal, recovery } = this.#c
-    const member = memory.store.lockedView && memberNamed(memory.store.lockedView, leader)
-    if (!member) return false
-    const role = await withBudget(clock, PROBE_MS, signal, (budget) =>
-      recovery.roleOf({ kind: 'member', member }, budget.signal),
-    )
-    return role === 'primary'
   }
 
   async #revoke(vote: Vote, heartbeat: Heartbeat, consenting: readonly string[]): Promise<void> {

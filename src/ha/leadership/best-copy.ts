@@ -1,14 +1,14 @@
 import { isSyncMember } from '../../cluster/keys/sync-state.ts'
 import { failoverPriority } from '../../cluster/keys/tags.ts'
-import { elapsedMs } from '../../cluster/time.ts'
 import { isQuorumActive, isSyncActive } from '../sync/active.ts'
 import { type Ballot, type Comparison, compare, isAhead, standing } from './comparison.ts'
 import { formerLeader, type RaceFacts } from './facts.ts'
-import { barredByFailsafe, isLeftOut } from './failsafe-members.ts'
+import { isLeftOut } from './failsafe-members.ts'
+import { unlikelyWinners } from './giving-way.ts'
 import { type KnownMember, otherMembers, withEveryCommit } from './known-members.ts'
 import type { RaceRule } from './race-rules.ts'
-import { type Considered, info, lookAgain, type Ruling, standBack } from './rule.ts'
-import { siteRanks } from './site-preference.ts'
+import { type Considered, info, polling, type Ruling, waitAtMost, waitWithoutEnd } from './rule.ts'
+import { sitePreferenceBegin, siteRanks } from './site-preference.ts'
 
 export const bestCopy: RaceRule = {
   name: 'the member with the best copy leads',
@@ -22,11 +22,9 @@ export const betterCopyStarts: RaceRule = {
   // Member B, whose WAL ends at 0/4F60, is up already.
   prevents: 'A member takes over with less WAL, a second before the member that has all of it is up.',
   judge(facts) {
-    const { answers, position, startSeenAt, now, settings } = facts
+    const { answers, position, startSeenAt, now } = facts
     // With synchronous replication a member that may race has every commit.
     if (position === null || startSeenAt === null || isSyncActive(facts)) return null
-    // A server that has not come up within `ttl` may never do so.
-    if (elapsedMs(startSeenAt, now) >= settings.ttlMs) return null
     // A leader that has just given up the lock is being replaced, and the failover does not wait while it reads its WAL.
     const replaced = facts.isFirstVacancy ? null : formerLeader(facts)
     const better = answers.find(
@@ -40,20 +38,33 @@ export const betterCopyStarts: RaceRule = {
     )
     if (!better) return null
     const because = `${better.name} is about to start and may have more WAL`
-    return lookAgain(now, because, info(`${because}: waiting for it, at most ttl`))
+    return polling(
+      now,
+      waitAtMost('starting member', startSeenAt, facts, because, info(`${because}: waiting for it, at most ttl`)),
+    )
   },
 }
 
 /** @returns the result of comparing this member with `rivals`; `undecided`: none of them speaks against it */
 export function compareWith(facts: RaceFacts, rivals: readonly KnownMember[], former: string | null): Ruling {
   const found = comparison(facts, rivals, former)
-  if (!found) return standBack('PostgreSQL does not say how far it is')
+  if (!found) return waitWithoutEnd('own position', 'PostgreSQL does not say how far it is')
   const { result, considered } = found
   if (result.won) return { verdict: 'undecided', notes: result.notes, considered }
-  const { notes, because } = result
+  const waiting = waitAfter(result, facts)
   // A running standby may still be finding the end of its WAL. Nothing in the DCS changes when it has done so, so this member has to poll.
   const isProofDue = facts.answers.some((peer) => peer.kind === 'unreachable' && peer.startsFrom === null)
-  return { ...(isProofDue ? lookAgain(facts.now, because) : standBack(because)), notes, considered }
+  return { ...(isProofDue ? polling(facts.now, waiting) : waiting), notes: result.notes, considered }
+}
+
+/** A tie ends with time. A lack of WAL or of votes never does. */
+function waitAfter({ because, lostTo }: Comparison & { readonly won: false }, facts: RaceFacts): Ruling {
+  if (lostTo === 'primary') return waitWithoutEnd('living primary', because)
+  const bounded =
+    lostTo === 'equal-in-preferred-site'
+      ? waitAtMost('preferred site', sitePreferenceBegin(facts), facts, because)
+      : lostTo && waitAtMost('better member', facts.gaveWayAt ?? facts.now, facts, because)
+  return bounded ?? waitWithoutEnd('acknowledged commits', because)
 }
 
 /** `null`: this member does not know its own position. */
@@ -75,7 +86,7 @@ export function comparison(
     reserved: view.status.timeline ?? null,
     syncLeader,
     formerLeader: syncLeader ?? former,
-    barred: barredByFailsafe(facts, name, facts.answers),
+    barred: unlikelyWinners(facts),
     siteRanks: siteRanks(facts),
   }
   const considered = answers.map((peer): Considered => {

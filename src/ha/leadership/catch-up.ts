@@ -1,24 +1,22 @@
 import { isSyncLeader, isSyncMember } from '../../cluster/keys/sync-state.ts'
-import { elapsedMs, later } from '../../cluster/time.ts'
+import { later } from '../../cluster/time.ts'
 import { printLsn } from '../../cluster/wal/lsn.ts'
 import { isSyncActive } from '../sync/active.ts'
 import { isAhead } from './comparison.ts'
 import type { RaceFacts, Reachable } from './facts.ts'
-import { barredByFailsafe } from './failsafe-members.ts'
+import { type GivingWayFacts, unlikelyWinners } from './giving-way.ts'
 import { inability } from './member-rules.ts'
 import type { RaceRule } from './race-rules.ts'
-import { warning } from './rule.ts'
+import { waitAtMost, warning } from './rule.ts'
 
 /** The poll is quick because the cluster has no primary meanwhile, and the missing WAL is usually a few records. */
 const POLL_MS = 100
 
 /** Of the standbys that have more WAL and that will not take the lock, the one with the most. */
-export function standbyToCatchUpFrom(
-  facts: Pick<RaceFacts, 'name' | 'view' | 'settings' | 'position' | 'answers'>,
-): Reachable | null {
+export function standbyToCatchUpFrom(facts: GivingWayFacts & Pick<RaceFacts, 'position'>): Reachable | null {
   const { view, position, answers } = facts
   if (position === null) return null
-  const barred = barredByFailsafe(facts, facts.name, answers)
+  const barred = unlikelyWinners(facts)
   const isPassedOver = (peer: Reachable): boolean =>
     inability(peer) !== null ||
     barred.includes(peer.name) ||
@@ -35,16 +33,19 @@ export const catchUpFirst: RaceRule = {
   // Example: member C has the tag nofailover and every commit, and B lacks the last ones.
   prevents: 'Commits are lost although a running member has them, or no member can ever collect its vote.',
   judge(facts) {
-    const { aheadSeenAt, now, settings } = facts
+    const { aheadSeenAt, now } = facts
     const peer = standbyToCatchUpFrom(facts)
     if (peer === null) return null
     const ahead = `${peer.name} has more WAL (${printLsn(peer.lsn)})`
-    // The wait for the missing WAL is over. The later rules decide whether this member has every acknowledged commit.
-    if (elapsedMs(aheadSeenAt ?? now, now) >= settings.retryTimeoutMs) {
-      const text = `${ahead}, which did not arrive within retry_timeout`
-      return { verdict: 'undecided', notes: [warning(text)], catchUpFrom: peer.name }
-    }
-    const because = `${ahead}; it streams that first, for at most retry_timeout`
-    return { verdict: 'stand-back', because, catchUpFrom: peer.name, lookAgainAt: later(now, POLL_MS) }
+    const waiting = waitAtMost(
+      'missing WAL',
+      aheadSeenAt ?? now,
+      facts,
+      `${ahead}; it streams that first, for at most retry_timeout`,
+    )
+    if (waiting) return { ...waiting, catchUpFrom: peer.name, lookAgainAt: later(now, POLL_MS) }
+    // The later rules decide whether this member has every acknowledged commit.
+    const text = `${ahead}, which did not arrive within retry_timeout`
+    return { verdict: 'undecided', notes: [warning(text)], catchUpFrom: peer.name }
   },
 }

@@ -30,8 +30,11 @@ export interface Ballot {
   readonly siteRanks?: SiteRanks
 }
 
-/** `because` says why this member has not won. */
-export type Comparison = ({ readonly won: true } | { readonly won: false; readonly because: string }) & {
+/** `because` says why this member has not won. `lostTo` is the standing of the better member, and is absent if only votes are missing. */
+export type Comparison = (
+  | { readonly won: true }
+  | { readonly won: false; readonly because: string; readonly lostTo?: MemberVerdict }
+) & {
   /** Whether the votes of other members alone prove that this member has every acknowledged commit. */
   readonly hasElectingSet: boolean
   /** The reasons, for the log. */
@@ -55,8 +58,12 @@ export function compare(own: Ballot, answers: readonly PeerStatus[]): Comparison
   // Without enough votes only the leader of the `sync` key can win. If it gave way in a tie, no member would lead.
   const isOnlyCandidate = sync !== null && missing > 0 && isSyncLeader(sync, own.name)
   const ballot = isOnlyCandidate ? { ...own, barred: peers.map(({ name }) => name) } : own
-  const [objection] = peers.flatMap((peer) => objectionOf(peer, ballot) ?? [])
-  if (objection) return { won: false, because: objection.text, hasElectingSet: false, notes: [...notes, objection] }
+  for (const peer of peers) {
+    const objection = objectionOf(peer, ballot)
+    if (!objection) continue
+    const lostTo = standing(peer, ballot)
+    return { won: false, because: objection.text, lostTo, hasElectingSet: false, notes: [...notes, objection] }
+  }
   if (!sync) return { won: true, hasElectingSet: false, notes }
 
   if (electors.length > 0) notes.push(info(`This member has all that ${electors.join(', ')} may have acknowledged`))

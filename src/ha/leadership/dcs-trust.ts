@@ -64,7 +64,7 @@ export function trustAfterFailedRead(trust: DcsTrust): DcsTrust {
   return { ...trust, isConfirmed: false, previous: null }
 }
 
-/** The WAL of a member that runs or is about to start, as far as it has told. */
+/** The WAL position that a running or starting member reports; `null`: it reports none. */
 export function walOf(peer: PeerStatus): { readonly lsn: Lsn; readonly timeline: Timeline | null } | null {
   return peer.kind === 'reachable' ? peer : (peer.startsFrom ?? null)
 }

@@ -1,6 +1,8 @@
 import { pending } from '../../cluster/keys/failover-request.ts'
 import { memberNamed } from '../../cluster/keys/view.ts'
+import { boundedWait } from '../../cluster/reports/waits.ts'
 import { elapsedMs } from '../../cluster/time.ts'
+import { noteWait } from '../current-wait.ts'
 import { isPrimary, isReceiving, observation } from '../local-server.ts'
 import { hasPromised } from '../lock/failsafe.ts'
 import { isLeader } from '../lock/lease.ts'
@@ -16,6 +18,7 @@ import { type Cycle, holdsLock } from '../world.ts'
 import { noteFreeLock } from './free-lock.ts'
 import type { ElectionSources } from './gather.ts'
 import { settleRequest } from './operator-request.ts'
+import { LOOK_AGAIN_MS } from './rule.ts'
 import { judgeCandidacy } from './take-lock.ts'
 
 /** A member with a stalled disk waits this long for another member to take the lock. */
@@ -39,8 +42,9 @@ export async function runForLock(
   if (!(await judgeCandidacy(c))) {
     // Without a leader, a replica of a standby cluster would connect to the remote primary, and take the slot that the winner needs there.
     const isAboutToTurn = c.postgres.role === 'replica' && !c.settings.paused && chooseUpstream(c)?.kind !== 'member'
-    // A rule that has set the alarm expects this member to enter the election again soon, so it must not wait for a winner.
-    if (isAboutToTurn && c.alarm.at === null) await awaitNextLeader(c, WINNER_MS, c.signal)
+    // A rule that polls expects this member to enter the election again soon, so it must not wait for a winner.
+    const isPolling = c.alarm.at !== null && elapsedMs(c.clock.now(), c.alarm.at) <= LOOK_AGAIN_MS
+    if (isAboutToTurn && !isPolling) await awaitNextLeader(c, WINNER_MS, c.signal)
     await reloadView(c)
     return 'stood back'
   }
@@ -62,19 +66,23 @@ export async function runForLock(
  * `loop_wait` to see whether WAL arrives.
  */
 async function mayPrimaryReturn(
-  c: Pick<Cycle, 'view' | 'settings' | 'memory' | 'clock' | 'signal' | 'postgres' | 'sql' | 'log'>,
+  c: Pick<Cycle, 'view' | 'settings' | 'memory' | 'clock' | 'signal' | 'postgres' | 'sql' | 'log' | 'alarm'>,
 ): Promise<boolean> {
   const { settings, memory, clock } = c
   const isWanted = settings.primaryRaceBackoffMs > 0 && !settings.paused && !settings.standbyCluster
   if (!isWanted || pending(c.view.failover)?.candidate || memory.position.previousLsn === null) return false
   if (await isPrimary(c)) return false
-  const freeMs = elapsedMs(noteFreeLock(memory, clock.now()), clock.now())
-  if (freeMs < settings.loopWaitMs) return true
-  return freeMs < settings.primaryRaceBackoffMs && isReceiving(memory, await observation(c))
+  const now = clock.now()
+  const since = noteFreeLock(memory, now)
+  const wait = boundedWait('race backoff', since, { settings, now }, 'the primary may only have lost the DCS')
+  const isPutOff =
+    elapsedMs(since, now) < settings.loopWaitMs || (wait !== null && isReceiving(memory, await observation(c)))
+  if (isPutOff) noteWait(c, wait)
+  return isPutOff
 }
 
 /** How much longer the election is put off; `null`: it is not. */
-export function raceBackoffLeftMs(c: Pick<Cycle, 'memory' | 'clock'>): number | null {
+function raceBackoffLeftMs(c: Pick<Cycle, 'memory' | 'clock'>): number | null {
   const { since } = c.memory.freeLock
   if (since === null) return null
   const leftMs = c.memory.settings.primaryRaceBackoffMs - elapsedMs(since, c.clock.now())

@@ -34,7 +34,7 @@ export interface OwnFacts extends ClusterFacts {
   readonly request: FailoverRequest | null
   /** The last view in which the lock had an owner: members whose keys have expired since still count. */
   readonly lockedView: ClusterView | null
-  /** This agent has seen no leader since its start, so it knows only the members that have a key now. */
+  /** Members may be about to return: this agent has seen no leader since its start, or it was cut off from the DCS and misses a standby. */
   readonly isFirstVacancy?: boolean
   readonly trust: DcsTrust
   /** Since when this member has known that the lock is free. */
@@ -65,6 +65,8 @@ export interface RaceFacts extends OwnFacts {
   readonly doubt?: string | null
   /** Since when another standby, which will not lead, has had more WAL than this one. */
   readonly aheadSeenAt?: Instant | null
+  /** When this member first left the lock to a better member, or to the candidate of a request. */
+  readonly gaveWayAt?: Instant | null
   /** When this member first found the DCS older than the data. */
   readonly outdatedSeenAt?: Instant | null
   /** The former leader, if fast failover has just fenced its server: it counts as stopped and is not asked. */
@@ -99,7 +101,7 @@ export interface UnattendedServer {
  * - `left-in-pause`: its agent was stopped while the cluster was paused.
  * - `no-lease-guard`: its agent, such as Patroni, has no lease guard.
  * - `sends-wal`: this agent has seen no leader since its start, and WAL arrives from that server.
- * - `lease-may-run`: none of these applies, but the DCS may have ended the lock early.
+ * - `lease-may-run`: none of these applies, but the DCS may have ended the lock early, or the lease guard may be off or dead.
  */
 export type SignOfPrimary = 'left-in-pause' | 'no-lease-guard' | 'sends-wal' | 'lease-may-run'
 

@@ -1,3 +1,4 @@
+import { type Wait, waitLimitMs } from '../../cluster/reports/waits.ts'
 import { elapsedMs, type Instant } from '../../cluster/time.ts'
 import type { PeerAddress, PeerStatus } from '../../ports/peers.ts'
 import type { Memory } from '../memory.ts'
@@ -5,8 +6,8 @@ import type { FreeLock, Suspect, Win } from '../state/free-lock.ts'
 import type { Cycle } from '../world.ts'
 import { primaryAmong } from './facts.ts'
 
-const NO_WAITS = { since: null, startSeenAt: null, aheadSeenAt: null, outdatedSeenAt: null } as const
-const NOBODY_LEADS = { ...NO_WAITS, suspect: null, catchUpFrom: null } as const
+const NO_WAITS = { since: null, gaveWayAt: null, startSeenAt: null, aheadSeenAt: null, outdatedSeenAt: null } as const
+const NOBODY_LEADS = { ...NO_WAITS, wasCutOff: false, suspect: null, catchUpFrom: null } as const
 
 export const NO_FREE_LOCK: FreeLock = {
   ...NOBODY_LEADS,
@@ -32,7 +33,7 @@ export function forgetFreeLock(memory: Known): void {
 
 /** Restarts the waits of an election after a long gap in the reads of the DCS, in which another member may have won and lost the lock unseen. */
 export function restartRaceWaits(memory: Known): void {
-  change(memory, NO_WAITS)
+  change(memory, { ...NO_WAITS, wasCutOff: true })
 }
 
 /** @returns since when the lock has been free */
@@ -48,6 +49,12 @@ export function noteSuspect(memory: Known, suspect: Suspect | null): void {
 
 export function noteCatchUp(memory: Known, catchUpFrom: string | null): void {
   change(memory, { catchUpFrom })
+}
+
+/** The better member's time begins anew after a wait for the old primary, because that has held it up too. */
+export function noteGivingWay(memory: Known, wait: Wait | null, now: Instant): void {
+  if (wait?.name === 'better member') change(memory, { gaveWayAt: memory.freeLock.gaveWayAt ?? now })
+  if (wait?.name === 'living primary' || wait?.name === 'old lease') change(memory, { gaveWayAt: null })
 }
 
 export function noteWin(memory: Known, win: Win, raced: readonly PeerAddress[]): void {
@@ -96,10 +103,14 @@ export function noteGivenBack(memory: Known, failed: 'promotion' | 'fence', now:
   change(memory, failed === 'promotion' ? { promotionFailedAt: now } : { fenceFailedAt: now })
 }
 
+export function forgetFailedPromotion(memory: Known): void {
+  change(memory, { promotionFailedAt: null })
+}
+
 /**
  * The primary that still takes writes while the lock is free, which a standby goes on following. Otherwise the commits that it acknowledges
  * until its lease ends would be on no other server, and with synchronous replication no client could write.
- * @returns `null`: there is no such primary, or this standby has followed it for `ttl`. A standby must not confirm its commits any more when
+ * @returns `null`: there is no such primary, or it has been silent for `ttl`. A standby must not confirm its commits any more when
  * the next leader is elected.
  */
 export function livingPrimary({
@@ -108,8 +119,7 @@ export function livingPrimary({
   clock,
 }: Pick<Cycle, 'memory' | 'settings' | 'clock'>): Suspect | null {
   const { suspect } = memory.freeLock
-  if (settings.paused || !suspect?.isPrimary) return null
-  const from = suspect.sign === 'lease-may-run' ? suspect.since : suspect.heardAt
-  const isOver = elapsedMs(from, clock.now()) >= settings.ttlMs
+  if (settings.paused || !(suspect?.isPrimary || suspect?.hasSentWal)) return null
+  const isOver = elapsedMs(suspect.heardAt, clock.now()) >= waitLimitMs('old lease', settings)
   return isOver ? null : suspect
 }

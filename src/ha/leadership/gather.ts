@@ -18,13 +18,14 @@ import { withLastLeader } from './last-leader.ts'
 import { requestInForce } from './operator-request.ts'
 import { whyOutdated } from './outdated-dcs.ts'
 import { ownPosition } from './own-position.ts'
+import { missesStandby } from './returning-members.ts'
 import type { SuccessorSearch } from './successors.ts'
 import { unattendedServer } from './unattended-server.ts'
 
 /** What the facts of an election are gathered from. */
 export type ElectionSources = SuccessorSearch &
   ServerScope &
-  Pick<Cycle, 'identity' | 'fence' | 'dataDirectory' | 'recovery' | 'fastFailover'>
+  Pick<Cycle, 'identity' | 'fence' | 'dataDirectory' | 'recovery' | 'probes' | 'fastFailover'>
 
 /** What this member knows without asking the others. */
 export async function gatherOwnFacts(c: ElectionSources): Promise<OwnFacts> {
@@ -62,7 +63,7 @@ async function ownServer(c: ServerScope & Pick<Cycle, 'settings' | 'dataDirector
  * member waited for has just ended, because until then the others may have received and confirmed more WAL than they reported.
  */
 export async function gatherRaceFacts(c: ElectionSources, own: OwnFacts): Promise<RaceFacts> {
-  const hasWaited = livingPrimary(c) !== null
+  const hasWaited = livingPrimary(c)?.isPrimary
   const facts = await askAll(c, own)
   if (!hasWaited || livingPrimary(c) !== null) return facts
   c.sql.forgetObservation()
@@ -71,9 +72,18 @@ export async function gatherRaceFacts(c: ElectionSources, own: OwnFacts): Promis
 
 async function askAll(c: ElectionSources, own: OwnFacts): Promise<RaceFacts> {
   const position = await ownPosition(c)
-  const { primarySeen, startSeenAt } = c.memory.freeLock
+  const { primarySeen, startSeenAt, gaveWayAt, wasCutOff } = c.memory.freeLock
   const revokedLeader = c.fastFailover?.revokedLeader() ?? null
-  const before: RaceFacts = { ...own, position, revokedLeader, unattended: null, answers: [], primarySeen, startSeenAt }
+  const before: RaceFacts = {
+    ...own,
+    position,
+    revokedLeader,
+    unattended: null,
+    answers: [],
+    primarySeen,
+    startSeenAt,
+    gaveWayAt,
+  }
   const asking = askOthers(c, before)
   const handedOver = asking.then(
     (said) => stoppedLeader(own, said),
@@ -85,7 +95,8 @@ async function askAll(c: ElectionSources, own: OwnFacts): Promise<RaceFacts> {
   const { doubt } = c.memory.wal
   const facts = { ...before, trust: c.memory.store.trust, now, unattended, answers, doubt: doubt && doubtText(doubt) }
   const found = { isStandbyAhead: standbyToCatchUpFrom(facts) !== null, isDcsOutdated: whyOutdated(facts) !== null }
-  return { ...facts, ...noteRace(c.memory, answers, found, now) }
+  const isFirstVacancy = own.isFirstVacancy || (wasCutOff && missesStandby(facts))
+  return { ...facts, isFirstVacancy, ...noteRace(c.memory, answers, found, now) }
 }
 
 function stoppedLeader({ request }: OwnFacts, answers: readonly PeerStatus[]): string | null {

@@ -1,16 +1,14 @@
 import { failoverPriority } from '../../cluster/keys/tags.ts'
 import { unfitness, unfitnessWords } from '../../cluster/reports/fitness.ts'
+import { waitLimitMs } from '../../cluster/reports/waits.ts'
 import { later } from '../../cluster/time.ts'
 import type { RaceFacts } from './facts.ts'
 import { otherMembers, withEveryCommit } from './known-members.ts'
 import { inability } from './member-rules.ts'
 import type { RaceRule } from './race-rules.ts'
 import { returnWaitMs } from './returning-members.ts'
-import { info, type Ruling } from './rule.ts'
+import { info, type Ruling, waitAtMost } from './rule.ts'
 import { siteAdvantage, siteRanks } from './site-preference.ts'
-
-/** The head start counts from when the lock became free, so that a tie-break never keeps a cluster without a primary. */
-const HEAD_START_MS = 3000
 
 /**
  * Gives a better member a few seconds to take the lock first, if it has the same WAL, and its site and priority are no worse.
@@ -22,12 +20,11 @@ export function headStart(
   isBetter: (rival: string) => boolean,
   { lack, merit }: { readonly lack: string | null; readonly merit: string },
 ): Ruling | null {
-  const { name, tags, position, answers, request, freeSince, now } = facts
+  const { name, tags, position, answers, request, freeSince, settings } = facts
   // After an outage of all members, each member that returns first waits for the others. The better member may return at the very end of this
   // member's wait, and then waits as long itself, so that time counts twice.
-  const limitMs = 2 * returnWaitMs(facts) + HEAD_START_MS
-  const isOver = later(freeSince, limitMs)
-  if (position === null || now >= isOver || lack === null) return null
+  const delayMs = 2 * returnWaitMs(facts)
+  if (position === null || lack === null) return null
   const rivals = withEveryCommit(facts, otherMembers(facts)).map((member) => member.name)
   const better = answers.find(
     (peer) =>
@@ -43,8 +40,9 @@ export function headStart(
   )
   if (!better) return null
   const because = `it ${lack}, and ${better.name} has the same WAL and ${merit}`
+  const limitMs = delayMs + waitLimitMs('head start', settings)
   const text = `Leaving the lock to ${better.name} for at most ${limitMs / 1000} s: this member ${lack}`
-  return { verdict: 'stand-back', because, notes: [info(text)], lookAgainAt: isOver }
+  return waitAtMost('head start', later(freeSince, delayMs), facts, because, info(text))
 }
 
 export const fitGoFirst: RaceRule = {

@@ -1,6 +1,7 @@
 import { slotName } from '../../cluster/connections/slot-name.ts'
 import { clusterTimeline } from '../../cluster/keys/history.ts'
 import { isSyncLeader } from '../../cluster/keys/sync-state.ts'
+import { waitLimitMs } from '../../cluster/reports/waits.ts'
 import { syncMode } from '../../cluster/settings/settings.ts'
 import { elapsedMs, type Instant, later } from '../../cluster/time.ts'
 import { printLsn } from '../../cluster/wal/lsn.ts'
@@ -10,7 +11,17 @@ import { isAhead } from './comparison.ts'
 import { isOlder, walOf } from './dcs-trust.ts'
 import { type ClusterFacts, primaryAmong, type RaceFacts } from './facts.ts'
 import { timelineOfPitr } from './restored-leader.ts'
-import { info, LOOK_AGAIN_MS, lookAgain, type Rule, type Ruling, standBack, warning } from './rule.ts'
+import {
+  info,
+  LOOK_AGAIN_MS,
+  polling,
+  type Rule,
+  type Ruling,
+  standBack,
+  waitAtMost,
+  waitWithoutEnd,
+  warning,
+} from './rule.ts'
 
 /** What shows whether the DCS is older than the members' data, as after a restore from a snapshot. */
 export type AgeFacts = Pick<RaceFacts, 'view' | 'settings' | 'name' | 'trust' | 'position' | 'answers'>
@@ -100,7 +111,7 @@ function waitBegin({ outdatedSeenAt, freeSince }: RaceFacts): Instant {
  */
 function waitAndCatchUp(facts: RaceFacts): Pick<Ruling, 'lookAgainAt' | 'catchUpFrom'> {
   const peer = memberAhead(facts)?.peer
-  const hasJustBegun = elapsedMs(waitBegin(facts), facts.now) < facts.settings.ttlMs
+  const hasJustBegun = elapsedMs(waitBegin(facts), facts.now) < waitLimitMs('doubtful DCS', facts.settings)
   return {
     ...(hasJustBegun ? { lookAgainAt: later(facts.now, LOOK_AGAIN_MS) } : {}),
     ...(peer?.kind === 'reachable' && peer.inRecovery ? { catchUpFrom: peer.name } : {}),
@@ -131,7 +142,7 @@ export const outdatedDcs: Rule<RaceFacts> = {
   name: 'with a DCS that is older than the data a member leads only with the WAL of all members',
   prevents: 'Keys from a snapshot elect a member that lacks commits, and the member that has them is rewound.',
   judge(facts) {
-    const { settings, now } = facts
+    const { settings } = facts
     const evidence = whyOutdated(facts)
     if (evidence === null) return null
     const outdated = `the DCS is older than the data (${evidence})`
@@ -139,14 +150,15 @@ export const outdatedDcs: Rule<RaceFacts> = {
     const loss = knownLoss ?? unlistedTimeline(facts)
     // Asynchronous mode prefers availability, as in any failover.
     const isBounded = syncMode(settings) === 'off' || knownLoss === null
-    const obstacle =
-      primaryAlive(facts) ?? (isBounded && elapsedMs(waitBegin(facts), now) >= settings.ttlMs ? null : loss)
-    if (obstacle === null) {
-      const text = `Racing for the lock although ${outdated}: ${loss ?? 'no member has more WAL'}`
-      return { verdict: 'undecided', notes: [warning(text)] }
-    }
-    const because = `${outdated}, and ${obstacle}. ${adviceFor(facts, isBounded)}`
-    return { verdict: 'stand-back', because, ...waitAndCatchUp(facts) }
+    const alive = primaryAlive(facts)
+    const because = `${outdated}, and ${alive ?? loss}. ${adviceFor(facts, isBounded)}`
+    const forLoss = isBounded
+      ? waitAtMost('doubtful DCS', waitBegin(facts), facts, because)
+      : waitWithoutEnd('acknowledged commits', because)
+    const waiting = alive === null ? loss !== null && forLoss : waitWithoutEnd('living primary', because)
+    if (waiting) return { ...waiting, ...waitAndCatchUp(facts) }
+    const text = `Racing for the lock although ${outdated}: ${loss ?? 'no member has more WAL'}`
+    return { verdict: 'undecided', notes: [warning(text)] }
   },
 }
 
@@ -155,12 +167,13 @@ export const unconfirmedSyncKey: Rule<RaceFacts> = {
   // Example: the snapshot names B as synchronous. C has replaced B since, on the same timeline, and all agents were restarted.
   prevents: 'A sync key from a snapshot elects a former synchronous standby that lacks commits.',
   judge(facts) {
-    const { trust, settings, freeSince, now } = facts
-    if (trust.isConfirmed || !isSyncActive(facts) || elapsedMs(freeSince, now) >= settings.ttlMs) return null
+    const { trust, freeSince } = facts
+    if (trust.isConfirmed || !isSyncActive(facts)) return null
     const obstacle = primaryAlive(facts) ?? memberAhead(facts)?.because
     if (obstacle === undefined) return null
     const because = `${obstacle}, and the sync key may be outdated`
-    return { ...standBack(because, info(`${because}: waiting, at most ttl`)), ...waitAndCatchUp(facts) }
+    const waiting = waitAtMost('doubtful DCS', freeSince, facts, because, info(`${because}: waiting, at most ttl`))
+    return waiting && { ...waiting, ...waitAndCatchUp(facts) }
   },
 }
 
@@ -174,6 +187,9 @@ export const outdatedRequest: Rule<RaceFacts> = {
     const isNewOrder = request?.leader === null && request.version !== trust.foundRequest
     if (evidence === null || isNewOrder) return null
     const because = `the DCS is older than the data (${evidence}), and its failover key may come from a snapshot`
-    return { ...lookAgain(facts.now, because, warning(`Withdrawing the request: ${because}`)), withdrawsRequest: true }
+    return {
+      ...polling(facts.now, standBack(because, warning(`Withdrawing the request: ${because}`))),
+      withdrawsRequest: true,
+    }
   },
 }

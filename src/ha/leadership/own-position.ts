@@ -1,4 +1,5 @@
 import type { Voter } from '../../cluster/reports/vote.ts'
+import { elapsedMs, LONG_AGO } from '../../cluster/time.ts'
 import type { Lsn } from '../../cluster/wal/lsn.ts'
 import { timeline as asTimeline } from '../../cluster/wal/timeline.ts'
 import { observedWalEnd, provenWalEnd, runOf } from '../../cluster/wal/wal-end.ts'
@@ -16,6 +17,8 @@ export type PositionSources = ServerScope & Pick<Cycle, 'clock' | 'dataDirectory
 const IN_CYCLE_MS = 5000
 /** The time limit for reading the WAL files to find their end. After a timeout, the next measurement begins where replay is by then. */
 const MEASURE_LIMIT_MS = 600_000
+/** While the cluster has no primary, the lock is not passed back to a member for this long after its promotion has failed. */
+const FAILED_PROMOTION_MS = 600_000
 
 /** Where the WAL of this standby ends, with the timeline history from its own files. `null`: the end is not proven. */
 export async function ownPosition(c: PositionSources): Promise<WalPosition | null> {
@@ -52,6 +55,7 @@ export function voterFacts({ memory, clock }: Pick<Cycle, 'memory' | 'clock'>): 
   const isNews = !trust.isConfirmed && trust.timeline > (store.view?.status.timeline ?? 1)
   return {
     ...(isNews ? { heardTimeline: asTimeline(trust.timeline) } : {}),
+    promotionFailed: elapsedMs(memory.freeLock.promotionFailedAt ?? LONG_AGO, clock.now()) < FAILED_PROMOTION_MS,
     view: hasGap(trust, clock.now(), settings.ttlMs) ? null : store.view,
     proof: position.proof,
     isIncomplete: wal.isRead ? wal.doubt !== null : null,

@@ -2,10 +2,9 @@ import { actionName } from '../../cluster/keys/failover-request.ts'
 import { clusterTimeline } from '../../cluster/keys/history.ts'
 import { isNofailover } from '../../cluster/keys/tags.ts'
 import { isSystemIdentifier, memberNamed } from '../../cluster/keys/view.ts'
-import { elapsedMs } from '../../cluster/time.ts'
 import type { OwnFacts } from './facts.ts'
 import { behindTimeline } from './race-rules.ts'
-import { info, type Rule, standBack, warning } from './rule.ts'
+import { info, type Rule, standBack, waitAtMost, waitWithoutEnd, warning } from './rule.ts'
 
 /**
  * The rules that a member applies to a free lock without asking the others. If no rule decides, the member is a standby that may enter the
@@ -16,11 +15,11 @@ export const OWN_RULES: readonly Rule<OwnFacts>[] = [
     name: 'a member whose promotion has just failed leaves the lock to others',
     prevents: 'It takes the lock again at once, fails again, and no other member ever gets it.',
     judge({ promotionFailedAt, now, settings }) {
-      if (promotionFailedAt === null || elapsedMs(promotionFailedAt, now) >= settings.ttlMs) return null
+      if (promotionFailedAt === null) return null
       const text =
         'This member stays out of elections for ttl, because its promotion or its pre_promote script has just failed'
       const because = 'it has just released the lock because its promotion or its pre-promote script failed'
-      return standBack(because, info(text))
+      return waitAtMost('failed promotion', promotionFailedAt, { now, settings }, because, info(text))
     },
   },
   {
@@ -39,7 +38,8 @@ export const OWN_RULES: readonly Rule<OwnFacts>[] = [
   {
     name: 'a server that is still starting does not lead',
     prevents: 'The lock is taken for a server that may never come up.',
-    judge: ({ server }) => (server.kind === 'starting' ? standBack('PostgreSQL is still starting') : null),
+    judge: ({ server }) =>
+      server.kind === 'starting' ? waitWithoutEnd('own position', 'PostgreSQL is still starting') : null,
   },
   {
     name: 'in pause a primary with data of another cluster does not lead',

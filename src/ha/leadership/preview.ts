@@ -6,7 +6,7 @@
 import { isNostream, replicatefrom } from '../../cluster/keys/tags.ts'
 import { EMPTY_VIEW, memberNamed } from '../../cluster/keys/view.ts'
 import type { Verdict as MemberVerdict } from '../../cluster/reports/journal-event.ts'
-import { type Instant, LONG_AGO, later } from '../../cluster/time.ts'
+import { type Instant, LONG_AGO } from '../../cluster/time.ts'
 import { walEnd } from '../../cluster/wal/wal-end.ts'
 import type { Prospect } from '../../ports/insight.ts'
 import type { PeerStatus } from '../../ports/peers.ts'
@@ -25,8 +25,6 @@ import { decide, type Verdict } from './rule.ts'
 import { consideredAs } from './succession.ts'
 
 const FREE_SINCE = 0 as Instant
-/** A time at which every head start and every bounded wait of the election is over. */
-const MUCH_LATER = later(FREE_SINCE, 24 * 3_600_000)
 
 /**
  * How each member but the leader would fare if the leader were lost now. A pause and an operator's request are ignored. Any standby may happen
@@ -44,15 +42,14 @@ export function previewSuccession(
   )
   const answers = said.map((peer) => caughtUp(cluster, peer, said))
   const rivals = answers.filter(({ name }) => name !== leader)
-  const winnersAt = (now: Instant): readonly PeerStatus[] =>
-    rivals.filter((peer) => race(cluster, peer, answers, now).objection === null)
-  const first = winnersAt(FREE_SINCE)
-  const winners = first.length > 0 ? first : winnersAt(MUCH_LATER)
+  const first = rivals.filter((peer) => race(cluster, peer, answers, FREE_SINCE).objection === null)
+  const winners =
+    first.length > 0 ? first : rivals.filter((peer) => afterWaits(cluster, peer, answers).objection === null)
   return rivals.map((peer): Prospect => {
     const isForeign = peer.kind === 'reachable' && peer.inRecovery && peer.follows === undefined
     const doubt = isForeign ? { unknown: 'runs Patroni or a release before 5.1' } : {}
     if (winners.includes(peer)) return { ...consideredAs(peer, null), ...doubt }
-    const verdict = race(cluster, peer, leader === null ? answers : behind(peer, answers), MUCH_LATER)
+    const verdict = afterWaits(cluster, peer, leader === null ? answers : behind(peer, answers))
     if (verdict.objection === null) return { ...consideredAs(peer, null), yields: true, ...doubt }
     const prospect = refusal(cluster, peer, verdict)
     return prospect.verdict === 'not-allowed' ? prospect : { ...prospect, ...doubt }
@@ -80,6 +77,13 @@ export function previewStandbys({ view, settings }: ClusterFacts, primary: strin
     .map(({ name, data }) => ({ name, site: data.site, isDoubtful: false }))
   const policy = { mode: settings.synchronousCrossSite, primarySite: memberNamed(view, primary)?.data.site ?? null }
   return orderBySite(policy, standbys).map(({ name }) => name)
+}
+
+/** The verdict once each bounded wait is over. The wait for a better member ends the election, because that member is expected to win. */
+function afterWaits(cluster: ClusterFacts, own: PeerStatus, all: readonly PeerStatus[], now = FREE_SINCE): Verdict {
+  const verdict = race(cluster, own, all, now)
+  const { wait } = verdict
+  return wait?.until == null || wait.name === 'better member' ? verdict : afterWaits(cluster, own, all, wait.until)
 }
 
 /** Decides for one member as `judgeCandidacy` and `collectPromises` do. It assumes that the agent has run and read the DCS for a long time. */

@@ -1,4 +1,5 @@
 import { isSyncLeader, isSyncMember, votesNeeded } from '../../cluster/keys/sync-state.ts'
+import { boundedWait, type Wait } from '../../cluster/reports/waits.ts'
 import { elapsedMs, type Instant, later } from '../../cluster/time.ts'
 import { withBudget } from '../../ports/clock.ts'
 import type { PeerAddress, PeerStatus } from '../../ports/peers.ts'
@@ -23,8 +24,14 @@ const STANDBYS_ALONE_MS = 3000
 /** `answers` has the answers of the last round, so that the next step need not ask again. */
 type Promises = PromiseVerdict & { readonly answers?: readonly PeerStatus[] }
 
+/** `overdue`: the voters have not turned to this member in time. */
+type Outcome =
+  | { readonly kind: 'promote'; readonly answers?: readonly PeerStatus[] }
+  | { readonly kind: 'wait'; readonly wait: Wait }
+  | { readonly kind: 'give up' | 'overdue'; readonly because: string }
+
 /** The last check of a lock holder before its promotion. It waits for voters at most `ttl`, over several cycles. */
-export async function collectPromises(c: Scope): Promise<Promises> {
+export async function collectPromises(c: Scope): Promise<Outcome> {
   const { memory, view, name, settings, clock } = c
   const wonBy = memory.lease.taken ? memory.freeLock.win : null
   if (wonBy === 'order' || settings.paused) return { kind: 'promote' }
@@ -37,12 +44,14 @@ export async function collectPromises(c: Scope): Promise<Promises> {
     await clock.sleep(ms, c.signal)
     verdict = await askVoters(c, since)
   }
-  if (verdict.kind === 'wait' && elapsedMs(since, clock.now()) < settings.ttlMs) {
+  const wait = verdict.kind === 'wait' && boundedWait('votes', since, { settings, now: clock.now() }, verdict.because)
+  if (wait) {
     c.alarm.set(clock.now())
-    return verdict
+    return { kind: 'wait', wait }
   }
   endPromiseWait(memory)
-  return verdict.kind === 'wait' ? { ...verdict, kind: 'give up' } : verdict
+  if (verdict.kind === 'promote') return verdict
+  return { kind: verdict.kind === 'wait' ? 'overdue' : 'give up', because: verdict.because }
 }
 
 async function askVoters(c: Scope, since: Instant): Promise<Promises> {

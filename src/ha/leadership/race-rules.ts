@@ -1,15 +1,26 @@
 import { clusterTimeline } from '../../cluster/keys/history.ts'
 import { isSyncMember } from '../../cluster/keys/sync-state.ts'
 import { failsafeMembers, memberNamed } from '../../cluster/keys/view.ts'
-import { elapsedMs, later } from '../../cluster/time.ts'
+import { waitLimitMs } from '../../cluster/reports/waits.ts'
+import { later } from '../../cluster/time.ts'
 import { isQuorumActive, isSyncActive } from '../sync/active.ts'
 import { walOf } from './dcs-trust.ts'
-import type { OwnFacts, RaceFacts, SignOfPrimary } from './facts.ts'
+import type { OwnFacts, RaceFacts, SignOfPrimary, UnattendedServer } from './facts.ts'
 import { isLeftOut, possiblePrimaryWithoutStore } from './failsafe-members.ts'
 import { wasWinnerPromoted } from './last-leader.ts'
 import { oldTimeline, tooFarBehind } from './member-rules.ts'
 import { timelineOfPitr } from './restored-leader.ts'
-import { info, LOOK_AGAIN_MS, lookAgain, type Note, type Rule, type Ruling, standBack, warning } from './rule.ts'
+import {
+  info,
+  type Note,
+  polling,
+  type Rule,
+  type Ruling,
+  standBack,
+  waitAtMost,
+  waitWithoutEnd,
+  warning,
+} from './rule.ts'
 
 export type RaceRule = Rule<RaceFacts>
 
@@ -20,14 +31,12 @@ export const consentFromBeforeTheStart: RaceRule = {
   prevents: 'It takes the lock beside a primary that goes on without the DCS, on the consent of this very member.',
   judge(facts) {
     const { name, settings, view, agentStartedAt, now, answers } = facts
-    const isOver = later(agentStartedAt, settings.ttlMs)
-    if (!settings.failsafeMode || failsafeMembers(view) === null || now >= isOver) return null
+    if (!settings.failsafeMode || failsafeMembers(view) === null) return null
     const unsure = possiblePrimaryWithoutStore(facts, name, answers)
     if (unsure === null) return null
     const text = `Was started less than ttl ago: ${unsure} may be a primary without a DCS, on what this member promised`
     const because = `${unsure} may run as a primary in failsafe mode, on its consent from before it was started`
-    const lookAgainAt = later(now, Math.min(LOOK_AGAIN_MS, elapsedMs(now, isOver)))
-    return { verdict: 'stand-back', because, notes: [info(text)], lookAgainAt }
+    return polling(now, waitAtMost('unknown to primary', agentStartedAt, facts, because, info(text)))
   },
 }
 
@@ -36,12 +45,12 @@ export const primaryWithoutAgent: Rule<Pick<RaceFacts, 'unattended' | 'settings'
   // Example: the agent of leader A was stopped in a pause, and the cluster was resumed. A's key expires, and A goes on taking writes.
   prevents: 'Two servers take writes: no guard stops the old one, and only the server itself can say that it is there.',
   judge({ unattended, settings, now, request, answers }) {
-    if (!unattended || unattended.sign === 'lease-may-run') return null
+    if (!unattended || isWithinLease(unattended, settings) || isAttended(unattended, answers)) return null
     const { name, sign, role, isSlow, silentMs } = unattended
     if (role === 'primary') {
       const text = `Primary (${name}) is still alive without an agent: ${SIGNS[sign]}. Start its agent, or stop it`
       const because = `${name} still is a primary without an agent, ${SIGNS[sign]}; start its agent, or stop it`
-      return standBack(because, warning(text))
+      return waitWithoutEnd('living primary', because, warning(text))
     }
     // The DBA has resumed the cluster while a restore by hand still runs on the last leader. If that member's agent runs, it makes the server a
     // standby of the winner.
@@ -49,46 +58,62 @@ export const primaryWithoutAgent: Rule<Pick<RaceFacts, 'unattended' | 'settings'
       (peer) => peer.name === name && (peer.kind === 'reachable' || peer.stopped || peer.unproven),
     )
     const restore = `${name} is in a recovery by hand without an agent, and will open for writes. Start its agent, or stop it`
-    if (role === 'restoring' && !hasAgent && !request) return standBack(restore, warning(restore))
+    if (role === 'restoring' && !hasAgent && !request)
+      return waitWithoutEnd('living primary', restore, warning(restore))
     // A busy server may be late with its answer. A refused connection counts as an answer.
-    if (role !== 'unknown' || silentMs >= settings.ttlMs) return null
+    if (role !== 'unknown') return null
+    const heardAt = later(now, -silentMs)
     if (isSlow) {
       const text = `Primary (${name}) has no agent and does not answer, but was alive less than ttl ago. Start its agent, or stop it`
       const because = `${name} was a primary without an agent less than ttl ago, and no lease guard stops it`
-      return lookAgain(now, because, warning(text))
+      return polling(now, waitAtMost('old lease', heardAt, { now, settings }, because, warning(text)))
     }
     // If the server has shown no sign of life at all, its host is probably lost. In a pause this rule is only reached for a manual failover.
     if (sign !== 'left-in-pause' || settings.paused) return null
     const text = `Primary (${name}) was left in pause without an agent and does not answer now: waiting for it, at most ttl`
     const because = `${name} was left in pause as a primary, and has not answered for less than ttl`
-    return standBack(because, warning(text))
+    return waitAtMost('old lease', heardAt, { now, settings }, because, warning(text))
   },
 }
 
-const SIGNS: Readonly<Record<Exclude<SignOfPrimary, 'lease-may-run'>, string>> = {
+/** Until its lease must have ended, a lease guard may still stop the server. A server that outlives that time has shown that it has none. */
+function isWithinLease({ sign, suspectedMs }: UnattendedServer, settings: RaceFacts['settings']): boolean {
+  return sign === 'lease-may-run' && suspectedMs < waitLimitMs('old lease', settings)
+}
+
+/** An agent that answers reports the role of its server itself. A server that is stopped or about to start is expected to be silent. */
+function isAttended({ name, sign, role }: UnattendedServer, answers: RaceFacts['answers']): boolean {
+  const agent = answers.find((peer) => peer.name === name)
+  if (sign !== 'lease-may-run' || !agent) return false
+  return (
+    agent.kind === 'reachable' || (role !== 'primary' && (agent.stopped === true || agent.startsFrom !== undefined))
+  )
+}
+
+const SIGNS: Readonly<Record<SignOfPrimary, string>> = {
+  'lease-may-run': 'no lease guard has stopped it',
   'left-in-pause': 'it was left in pause',
   'no-lease-guard': 'its agent has no lease guard that would have stopped it',
   'sends-wal': 'it still sends its WAL to this member',
 }
 
-export const primaryWithLease: RaceRule = {
+export const primaryWithLease: typeof primaryWithoutAgent = {
   name: 'a primary whose agent is silent is left alone until its lease has ended',
   // Consul ends the session of leader A, whose agent hangs. The lock is free at once, and A takes writes until its guard stops it.
   prevents: 'Two servers take writes, because the DCS has ended a lock before its time.',
   judge({ unattended, answers, settings, now }) {
-    if (unattended?.sign !== 'lease-may-run') return null
-    const { name, role, suspectedMs, hasLeaseLeft = false } = unattended
+    if (!unattended || !isWithinLease(unattended, settings) || isAttended(unattended, answers)) return null
+    const { name, role, isSlow, silentMs, hasLeaseLeft = false } = unattended
+    if (role === 'primary') {
+      const text = `Primary (${name}) still runs without an answer of its agent, and its lease may run too: waiting until it stops`
+      const because = `${name} still is a primary without an agent; if its lease guard does not stop it, start its agent, or stop it`
+      return polling(now, waitWithoutEnd('living primary', because, info(text)))
+    }
     // A leader that is cut off has not heard that its session has ended.
-    const isSlow = unattended.isSlow || (role === 'unknown' && hasLeaseLeft)
-    if (role !== 'primary' && !isSlow) return null
-    // An agent that answers reports the role of its server itself. A server that is stopped or about to start is expected to be silent.
-    const agent = answers.find((peer) => peer.name === name)
-    if (agent?.kind === 'reachable' || suspectedMs >= settings.ttlMs) return null
-    if (isSlow && (agent?.stopped || agent?.startsFrom !== undefined)) return null
-    const state = isSlow ? 'was there a moment ago' : 'still runs'
-    const text = `Primary (${name}) ${state} without an answer of its agent, and its lease may run too: waiting, at most ttl`
-    const because = `${name} ${isSlow ? 'was a primary a moment ago' : 'still is a primary'}, and its lease may not have ended`
-    return lookAgain(now, because, info(text))
+    if (!isSlow && !(role === 'unknown' && hasLeaseLeft)) return null
+    const text = `Primary (${name}) was there a moment ago without an answer of its agent, and its lease may run too: waiting, at most ttl`
+    const because = `${name} was a primary a moment ago, and its lease may not have ended`
+    return polling(now, waitAtMost('old lease', later(now, -silentMs), { now, settings }, because, info(text)))
   },
 }
 
@@ -104,16 +129,16 @@ export const unknownToSuspendedPrimary: Rule<SuspensionFacts> = {
   // The voters revoke the key of A. Member C returns and is promoted. The DCS is restored from a snapshot without C, and A resumes.
   prevents: 'Two servers take writes after a restore of the DCS, because the old primary does not know its successor.',
   judge(facts) {
-    const { name, view, settings, trust, now, answers, unattended, revokedLeader } = facts
+    const { name, view, trust, now, answers, unattended, revokedLeader } = facts
     if (revokedLeader || view.status.shutdownLsn !== undefined) return null
-    if (elapsedMs(trust.listedSince ?? now, now) >= settings.ttlMs) return null
     const hasEnded = (member: string): boolean =>
       (unattended?.name === member && unattended.role === 'not-running') ||
       answers.some((peer) => peer.name === member && (peer.kind === 'reachable' || peer.stopped))
     const primary = possiblyBound(facts).find((member) => member !== name && !hasEnded(member))
     if (!primary) return null
     const because = `${primary} may be suspended by fast failover and not know this member; waiting, at most ttl`
-    return lookAgain(now, because, info(`Not taking the lock yet: ${because}`))
+    const note = info(`Not taking the lock yet: ${because}`)
+    return polling(now, waitAtMost('unknown to primary', trust.listedSince ?? now, facts, because, note))
   },
 }
 
@@ -143,12 +168,12 @@ export const workingWatchdog: RaceRule = {
   name: 'a member whose watchdog does not work does not race',
   prevents: 'Two members whose watchdogs fail hand the lock to and fro as fast as the DCS can.',
   judge({ watchdogWorks, fenceFailedAt, now, settings }) {
-    const hasJustFailed = fenceFailedAt !== null && elapsedMs(fenceFailedAt, now) < settings.loopWaitMs
-    if (watchdogWorks && !hasJustFailed) return null
-    return standBack(
-      'it cannot arm its watchdog',
-      warning('This member cannot take over while its watchdog does not work'),
-    )
+    const because = 'it cannot arm its watchdog'
+    const note = warning('This member cannot take over while its watchdog does not work')
+    if (!watchdogWorks) return standBack(because, note)
+    return fenceFailedAt === null
+      ? null
+      : waitAtMost('failed watchdog', fenceFailedAt, { now, settings }, because, note)
   },
 }
 
@@ -180,7 +205,7 @@ export const failsafeRecord: RaceRule = {
     const unsure = possiblePrimaryWithoutStore(facts, name, answers)
     if (unsure === null) return null
     const because = `the failsafe record of the last leader does not name it, and ${unsure} may be a primary without a DCS`
-    return standBack(because)
+    return waitWithoutEnd('failsafe primary', because)
   },
 }
 
@@ -189,7 +214,9 @@ export const knownPosition: Rule<Pick<RaceFacts, 'position' | 'doubt' | 'now'>> 
   prevents: 'A server that hangs, or that lacks WAL which it has confirmed, is promoted with whatever it has.',
   judge({ position, doubt, now }) {
     if (position !== null) return null
-    return doubt ? standBack(doubt) : lookAgain(now, 'PostgreSQL does not say how far it is')
+    return doubt
+      ? standBack(doubt)
+      : polling(now, waitWithoutEnd('own position', 'PostgreSQL does not say how far it is'))
   },
 }
 

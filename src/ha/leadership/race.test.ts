@@ -465,7 +465,7 @@ test('a primary that has lost its lock and has no lease guard is replaced if its
   assert.equal((await end('4.1.0', 'not-running')).rule, 'promote-by-acquiring')
 })
 
-test('a running primary whose lock has vanished early, and whose agent is silent, delays the election by at most ttl', async () => {
+test('a running primary whose lock has vanished early, and whose agent is silent, delays the election until it stops', async () => {
   const s = new Scene().leader('b').member('b', { version: '5.0.0' })
   await s.cycle()
   s.leader(null)
@@ -476,6 +476,8 @@ test('a running primary whose lock has vanished early, and whose agent is silent
   s.nowMs += 29_000
   assert.equal((await s.cycle()).rule, 'follow-not-healthiest')
   s.nowMs += 1000
+  assert.equal((await s.cycle()).rule, 'follow-not-healthiest', 'it has outlived its lease')
+  s.server.remoteRole = 'not-running'
   assert.equal((await s.cycle()).rule, 'promote-by-acquiring', 'its guard has seen to it')
 })
 
@@ -502,13 +504,14 @@ async function endedEarly(): Promise<Scene> {
   return s.leader(null)
 }
 
-test('after the lock has vanished early, a standby keeps following the primary that still takes writes, for at most ttl', async () => {
+test('after the lock has vanished early, a standby keeps following the primary that still takes writes, until it has been silent for ttl', async () => {
   for (const tags of [{}, { nofailover: true }]) {
     const s = await endedEarly()
     s.tags = tags
     s.peer('c', { lsn: lsn(9000) })
     await s.cycle()
     assert.ok(s.did('reload following b as replica'), JSON.stringify(tags))
+    s.server.remoteRole = 'unknown'
     s.nowMs += 30_000
     await s.cycle()
     assert.equal(

@@ -3,7 +3,6 @@ import { isSyncMember, isVoter } from '../../cluster/keys/sync-state.ts'
 import { isNofailover } from '../../cluster/keys/tags.ts'
 import { failsafeMembers, memberNamed } from '../../cluster/keys/view.ts'
 import { syncMode } from '../../cluster/settings/settings.ts'
-import { elapsedMs } from '../../cluster/time.ts'
 import { isQuorumActive, isQuorumMode, isSyncActive } from '../sync/active.ts'
 import { compareWith } from './best-copy.ts'
 import { primaryAmong, type RaceFacts } from './facts.ts'
@@ -11,7 +10,7 @@ import { isLeftOut, mayRunWithoutStore } from './failsafe-members.ts'
 import { knownMember } from './known-members.ts'
 import { INABILITY_WORDS, inability, isUnproven, tooFarBehind } from './member-rules.ts'
 import type { RaceRule } from './race-rules.ts'
-import { info, type Ruling, standBack, warning } from './rule.ts'
+import { info, type Note, polling, type Ruling, standBack, waitAtMost, waitWithoutEnd, warning } from './rule.ts'
 import { consideredAs, judgeSuccession } from './succession.ts'
 
 /** A candidate that stands back withdraws the request. Otherwise the others would go on leaving the lock to it, and no member would lead. */
@@ -57,6 +56,17 @@ export const candidateHasVotes: RaceRule = {
   },
 }
 
+/**
+ * Leaves the lock to the members that the request prefers. If none of them takes it in time, the request is withdrawn, and the rules of an
+ * ordinary failover decide.
+ */
+function giveWay(facts: RaceFacts, because: string, ...notes: readonly Note[]): Ruling {
+  const { gaveWayAt, now, request } = facts
+  const waiting = waitAtMost('better member', gaveWayAt ?? now, facts, because, ...notes)
+  const text = `${actionName(request)}: the request is withdrawn, because no member has taken the lock for it in time`
+  return waiting ?? { ...polling(now, standBack(because, warning(text))), withdrawsRequest: true }
+}
+
 export const leaveToCandidate: RaceRule = {
   name: 'the others leave the lock to the candidate of a request while it can take over',
   prevents: 'Another member than the one that the operator chose becomes the primary.',
@@ -76,7 +86,7 @@ export const leaveToCandidate: RaceRule = {
     const unable = isNofailover(member.data.tags) ? ({ rule: 'not-allowed' } as const) : ownWord
     const action = actionName(request)
     if (unable === null)
-      return standBack(because, info(`${action}: ${name} leaves the lock to the candidate ${candidate}`))
+      return giveWay(facts, because, info(`${action}: ${name} leaves the lock to the candidate ${candidate}`))
     const notes = [warning(`${action}: member ${candidate} is ${INABILITY_WORDS[unable.rule]}`)]
     return { verdict: 'undecided', notes, considered: [consideredAs(answer, unable)] }
   },
@@ -91,7 +101,10 @@ export const oldLeaderComesLast: RaceRule = {
     const question = { view, settings, name, excludeCandidate: request.candidate !== null }
     const { possible, notes, considered } = judgeSuccession(question, answers)
     if (!possible) return { verdict: 'undecided', notes, considered }
-    return { ...standBack('it was asked to give up the lock, and another member can take it'), notes, considered }
+    return {
+      ...giveWay(facts, 'it was asked to give up the lock, and another member can take it', ...notes),
+      considered,
+    }
   },
 }
 
@@ -114,24 +127,23 @@ export const noSecondPrimary: RaceRule = {
   // its server still runs for the rest of its last lease.
   prevents: 'An operator who does not know that the old primary still runs gets two primaries.',
   judge(facts) {
-    const { answers, primarySeen, now, settings } = facts
+    const { answers, primarySeen } = facts
     const alive = primaryAmong(answers)
     if (alive) {
       const because = `${alive.name} still is a primary, without the lock; stop it, or wait until it has the lock again`
-      return standBack(because, warning(`Primary (${alive.name}) is still alive`))
+      return waitWithoutEnd('living primary', because, warning(`Primary (${alive.name}) is still alive`))
     }
     const consenting = answers.find((peer) => peer.kind === 'reachable' && peer.failsafeActive === true)
     if (consenting) {
       const text = `${consenting.name} has consented that a primary goes on without the DCS`
-      return standBack(`${text}; that ends within ttl`, warning(text))
+      return waitWithoutEnd('failsafe primary', `${text}; that ends within ttl`, warning(text))
     }
     const answer = answers.find(({ name }) => name === primarySeen?.name)
     const isOver = answer !== undefined && !mayRunWithoutStore(answer)
-    if (primarySeen && !isOver && elapsedMs(primarySeen.at, now) < settings.ttlMs) {
-      const because = `${primarySeen.name} was a primary less than ttl ago, and may be one as long as its last lease runs`
-      return standBack(because, warning(`Primary (${primarySeen.name}) was alive less than ttl ago`))
-    }
-    return passedOverByOrder(facts)
+    if (!primarySeen || isOver) return passedOverByOrder(facts)
+    const because = `${primarySeen.name} was a primary less than ttl ago, and may be one as long as its last lease runs`
+    const note = warning(`Primary (${primarySeen.name}) was alive less than ttl ago`)
+    return waitAtMost('old lease', primarySeen.at, facts, because, note) ?? passedOverByOrder(facts)
   },
 }
 

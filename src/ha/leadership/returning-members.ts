@@ -1,10 +1,12 @@
 import { memberNamed } from '../../cluster/keys/view.ts'
-import { elapsedMs } from '../../cluster/time.ts'
+import { waitLimitMs } from '../../cluster/reports/waits.ts'
+import type { Instant } from '../../cluster/time.ts'
 import { isSyncActive } from '../sync/active.ts'
-import type { OwnFacts } from './facts.ts'
+import type { OwnFacts, RaceFacts } from './facts.ts'
+import { formerLeader } from './facts.ts'
 import { lostBytesIfPromoted } from './lost-bytes.ts'
 import type { RaceRule } from './race-rules.ts'
-import { info, lookAgain } from './rule.ts'
+import { info, polling, waitAtMost } from './rule.ts'
 
 /**
  * How long a member that may lack commits waits for other members to publish their keys, or 0 if this election needs no such wait. The time is long
@@ -14,7 +16,12 @@ export function returnWaitMs(facts: Pick<OwnFacts, 'view' | 'settings' | 'isFirs
   const { isFirstVacancy, view, settings } = facts
   // After a clean shutdown no wait is needed: the end of the WAL is known, and `hasShutdownWal` compares each member's position with it.
   if (!isFirstVacancy || isSyncActive(facts) || view.status.shutdownLsn !== undefined) return 0
-  return settings.loopWaitMs + settings.retryTimeoutMs
+  return waitLimitMs('returning members', settings)
+}
+
+/** Whether a standby that this member knew before it was cut off from the DCS is silent. It may have received more WAL, and be about to return too. */
+export function missesStandby(facts: Pick<RaceFacts, 'answers' | 'lockedView'>): boolean {
+  return facts.answers.some((peer) => peer.kind === 'unreachable' && !peer.stopped && peer.name !== formerLeader(facts))
 }
 
 export const othersMayReturn: RaceRule = {
@@ -23,17 +30,14 @@ export const othersMayReturn: RaceRule = {
   prevents: 'The first member to return takes over with less WAL, because it cannot ask a member that has no key yet.',
   judge(facts) {
     const { position, view, name, trust, freeSince, now } = facts
-    const waitedMs = Math.max(elapsedMs(freeSince, now), elapsedMs(trust.listedSince ?? now, now))
-    if (position === null || waitedMs >= returnWaitMs(facts)) return null
+    if (position === null || returnWaitMs(facts) === 0) return null
     const { leader } = view.status
     // The leader publishes its position only once per cycle, so a member that has reached that position may still lack commits.
     const isLeaderMissing = leader !== undefined && leader.name !== name && !memberNamed(view, leader.name)
     if (!isLeaderMissing && lostBytesIfPromoted(facts, position) <= 0) return null
     const because = 'a member with more WAL may be starting, and have no key in the DCS yet'
-    return lookAgain(
-      now,
-      because,
-      info(`Not taking the lock yet: ${because}. Waiting, at most loop_wait + retry_timeout`),
-    )
+    const note = info(`Not taking the lock yet: ${because}. Waiting, at most loop_wait + retry_timeout`)
+    const since = Math.min(freeSince, trust.listedSince ?? now) as Instant
+    return polling(now, waitAtMost('returning members', since, facts, because, note))
   },
 }

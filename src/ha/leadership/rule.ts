@@ -1,4 +1,12 @@
 import type { Verdict as MemberVerdict, Position } from '../../cluster/reports/journal-event.ts'
+import {
+  type BoundedWait,
+  boundedWait,
+  type EndlessWait,
+  endlessWait,
+  type Wait,
+  type WaitClock,
+} from '../../cluster/reports/waits.ts'
 import { type Instant, later } from '../../cluster/time.ts'
 
 export interface Note {
@@ -22,8 +30,11 @@ export interface Rule<Facts> {
 export type Ruling = Remarks &
   (
     | { readonly verdict: 'lead' }
-    /** `because` describes the member in a clause, such as "it is 5 bytes behind". */
-    | { readonly verdict: 'stand-back'; readonly because: string }
+    /**
+     * `because` describes the member in a clause, such as "it is 5 bytes behind". With `wait` the member expects to go on later. Without it the
+     * rule refuses the member.
+     */
+    | { readonly verdict: 'stand-back'; readonly because: string; readonly wait?: Wait }
     /** The next rule is asked, but the remarks of this ruling still apply. */
     | { readonly verdict: 'undecided' }
   )
@@ -53,6 +64,8 @@ export interface Verdict {
   readonly rule: string | null
   /** Why the member stands back; `null`: it does not. */
   readonly objection: { readonly rule: string; readonly because: string } | null
+  /** What the member waits for, and until when; `null`: it goes on, or is refused. */
+  readonly wait: Wait | null
   readonly notes: readonly Note[]
   readonly considered: readonly Considered[]
   readonly withdrawsRequest: boolean
@@ -66,14 +79,30 @@ export const LOOK_AGAIN_MS = 1000
 export const info = (text: string): Note => ({ level: 'info', text })
 export const warning = (text: string): Note => ({ level: 'warning', text })
 
-/** The member leaves the lock alone in this cycle. */
+/** The member is refused: no time that passes lets it take the lock. */
 export function standBack(because: string, ...notes: readonly Note[]): Ruling {
   return { verdict: 'stand-back', because, notes }
 }
 
-/** The member stands back and polls, because the cluster has no primary while it waits for its next regular cycle. */
-export function lookAgain(now: Instant, because: string, ...notes: readonly Note[]): Ruling {
-  return { ...standBack(because, ...notes), lookAgainAt: later(now, LOOK_AGAIN_MS) }
+/** @returns `null`: the wait is over, and the next rule is asked */
+export function waitAtMost(
+  name: BoundedWait,
+  since: Instant,
+  clock: WaitClock,
+  because: string,
+  ...notes: readonly Note[]
+): Ruling | null {
+  const wait = boundedWait(name, since, clock, because)
+  return wait && { verdict: 'stand-back', because, notes, wait }
+}
+
+export function waitWithoutEnd(name: EndlessWait, because: string, ...notes: readonly Note[]): Ruling {
+  return { verdict: 'stand-back', because, notes, wait: endlessWait(name, because) }
+}
+
+/** The member polls during this wait, because the cluster has no primary while it waits for its next regular cycle. */
+export function polling<R extends Ruling | null>(now: Instant, ruling: R): R {
+  return ruling && { ...ruling, lookAgainAt: later(now, LOOK_AGAIN_MS) }
 }
 
 /** Asks the rules in their order, up to the first that decides. */
@@ -93,6 +122,7 @@ function verdictOf(rule: string | null, decisive: Ruling, heard: readonly Ruling
     verdict: decisive.verdict,
     rule,
     objection: decisive.verdict === 'stand-back' ? { rule: rule ?? '', because: decisive.because } : null,
+    wait: decisive.verdict === 'stand-back' ? (decisive.wait ?? null) : null,
     notes: heard.flatMap(({ notes }) => notes ?? []),
     considered: heard.flatMap(({ considered }) => considered ?? []),
     withdrawsRequest: heard.some(({ withdrawsRequest }) => withdrawsRequest === true),

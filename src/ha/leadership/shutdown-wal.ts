@@ -3,7 +3,7 @@ import { isSyncActive } from '../sync/active.ts'
 import type { ClusterFacts, RaceFacts, WalPosition } from './facts.ts'
 import { bytesShortOf } from './lost-bytes.ts'
 import { timelineOfPitr } from './restored-leader.ts'
-import { type Rule, standBack, warning } from './rule.ts'
+import { type Rule, waitWithoutEnd, warning } from './rule.ts'
 
 /**
  * How much a member lacks of the WAL of a primary that was shut down cleanly. That WAL still exists, so `maximum_lag_on_failover`
@@ -22,6 +22,6 @@ export const hasShutdownWal: Rule<RaceFacts> = {
     const bytes = facts.position === null ? 0 : bytesShortOfShutdown(facts, facts.position)
     if (bytes === 0 || timelineOfPitr(facts) !== null) return null
     const because = `it lacks ${bytes} bytes of WAL that the last primary wrote before its clean shutdown at ${printLsn(facts.view.status.lastLsn)}; start that member, or accept the loss with a manual failover`
-    return standBack(because, warning(`This member does not take over: ${because}`))
+    return waitWithoutEnd('acknowledged commits', because, warning(`This member does not take over: ${because}`))
   },
 }

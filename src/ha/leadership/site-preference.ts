@@ -1,4 +1,5 @@
-import { elapsedMs } from '../../cluster/time.ts'
+import { waitLimitMs } from '../../cluster/reports/waits.ts'
+import { elapsedMs, type Instant, later } from '../../cluster/time.ts'
 import type { OwnFacts } from './facts.ts'
 import { returnWaitMs } from './returning-members.ts'
 
@@ -15,16 +16,21 @@ export type SiteRanks = ReadonlyMap<string, number>
 export function siteRanks(
   facts: Pick<OwnFacts, 'view' | 'settings' | 'request' | 'freeSince' | 'isFirstVacancy' | 'now'>,
 ): SiteRanks {
-  const { view, settings, request, freeSince, now } = facts
+  const { view, settings, request, now } = facts
   const { currentSite } = view.status
-  const limitMs = Math.max(0, settings.primaryRaceBackoffMs) + settings.loopWaitMs + settings.retryTimeoutMs
-  if (elapsedMs(freeSince, now) >= limitMs + returnWaitMs(facts)) return new Map()
+  if (elapsedMs(sitePreferenceBegin(facts), now) >= waitLimitMs('preferred site', settings)) return new Map()
   const rank = (site: string | null): number => {
     if (request?.site === undefined) return site === currentSite ? 1 : 0
     if (site === request.site) return 2
     return site === currentSite ? 0 : 1
   }
   return new Map(view.members.map(({ name, data }) => [name, rank(data.site)]))
+}
+
+export function sitePreferenceBegin(
+  facts: Pick<OwnFacts, 'view' | 'settings' | 'freeSince' | 'isFirstVacancy'>,
+): Instant {
+  return later(facts.freeSince, returnWaitMs(facts))
 }
 
 /** The result is positive if `rival` is in a better site than `own`, and negative if it is in a worse one. */

@@ -6,7 +6,7 @@
  */
 import { actionName, pending } from '../../cluster/keys/failover-request.ts'
 import { type Member, mayBePromoted } from '../../cluster/keys/member.ts'
-import { electionSize, isVoter } from '../../cluster/keys/sync-state.ts'
+import { isVoter, missingElectors } from '../../cluster/keys/sync-state.ts'
 import { memberNamed } from '../../cluster/keys/view.ts'
 import type { Lsn } from '../../cluster/wal/lsn.ts'
 import type { PeerAddress, PeerStatus } from '../../ports/peers.ts'
@@ -27,6 +27,10 @@ export interface SuccessionQuestion extends ClusterFacts {
   readonly excludeCandidate?: boolean
   /** A successor has to be in this site. Members elsewhere still count for a quorum. */
   readonly site?: string
+  /** The member that asks could not be promoted. The lock must not go back to a member that has failed in the same way. */
+  readonly isUnpromoted?: boolean
+  /** The member that asks goes on running as a standby, so it can vote for its successor. */
+  readonly votes?: boolean
 }
 
 export interface Succession {
@@ -53,7 +57,8 @@ function termsOf(question: SuccessionQuestion): Terms {
     member.name !== name && mayBePromoted(member) && (!needsEveryCommit || isVoter(view.sync, member.name))
   return {
     field: view.members.filter((member) => (member === named) === isChosen && mayStand(member)),
-    needed: isQuorumActive(question) && !isChosen ? electionSize(view.sync.quorum) : 1,
+    needed:
+      isQuorumActive(question) && !isChosen ? Math.max(1, missingElectors(view.sync, question.votes ? [name] : [])) : 1,
   }
 }
 
@@ -73,7 +78,10 @@ export function judgeSuccession(question: SuccessionQuestion, heard: readonly Pe
   const hasElectors = judged.filter(isFit).length >= needed
   const isElsewhere = ({ member }: Considered): boolean =>
     site !== undefined && memberNamed(view, member)?.data.site !== site
-  const possible = hasElectors && judged.some((one) => isFit(one) && !isElsewhere(one))
+  const hasFailed = ({ member }: Considered): boolean =>
+    question.isUnpromoted === true &&
+    heard.some((peer) => peer.name === member && peer.kind === 'reachable' && peer.promotionFailed)
+  const possible = hasElectors && judged.some((one) => isFit(one) && !isElsewhere(one) && !hasFailed(one))
   const notes = judged.flatMap(noteOn)
   if (judged.length === 0) notes.push(warning(`${actionName(view.failover)}: candidates list is empty`))
   else if (!hasElectors && needed > 1) notes.push(info(`An election needs ${needed} fit standbys, and has fewer`))

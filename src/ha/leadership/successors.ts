@@ -30,6 +30,15 @@ export async function successorHas(c: SuccessorSearch, requiredLsn: Lsn): Promis
   return (await successionAt(c, requiredLsn)).possible
 }
 
+/** Whether a member that has not failed yet could take the lock from this one, which cannot be promoted. */
+export async function hasUntriedSuccessor(
+  c: SuccessorSearch,
+  terms: Pick<SuccessionQuestion, 'requiredLsn' | 'votes'>,
+): Promise<boolean> {
+  const succession = await firstSuccessor(c, { ...questionOf(c), ...terms, isUnpromoted: true })
+  return succession.possible && told(c, succession)
+}
+
 /** Which successors have received `requiredLsn`. Callers poll this, so the result is recorded only once a successor has that position. */
 export async function successionAt(c: SuccessorSearch, requiredLsn: Lsn): Promise<Succession> {
   const succession = await firstSuccessor(c, { ...questionOf(c), requiredLsn, ...requestedSite(c) })

@@ -1,15 +1,25 @@
+import { leaderMember } from '../../cluster/keys/view.ts'
+import { noteWait } from '../current-wait.ts'
 import { type Cycle, considered, decided } from '../world.ts'
+import { askMembers, FORMER_LEADER_MS } from './ask-members.ts'
 import { contestOf, elect } from './contests.ts'
 import type { OwnFacts } from './facts.ts'
-import { forgetFreeLock, noteCatchUp, noteOldPrimaryEnded, noteWin } from './free-lock.ts'
+import {
+  forgetFailedPromotion,
+  forgetFreeLock,
+  noteCatchUp,
+  noteGivingWay,
+  noteOldPrimaryEnded,
+  noteWin,
+} from './free-lock.ts'
 import { type ElectionSources, gatherOwnFacts, gatherRaceFacts } from './gather.ts'
-import { otherAddresses } from './known-members.ts'
+import { addressesOf, otherAddresses } from './known-members.ts'
 import { cleanRequest } from './operator-request.ts'
 import { outdatedDcs } from './outdated-dcs.ts'
 import { ownPosition } from './own-position.ts'
 import { OWN_RULES } from './own-rules.ts'
 import { hasOldPrimaryEnded } from './promise-rule.ts'
-import { primaryWithoutAgent, type SuspensionFacts, unknownToSuspendedPrimary } from './race-rules.ts'
+import { primaryWithLease, primaryWithoutAgent, type SuspensionFacts, unknownToSuspendedPrimary } from './race-rules.ts'
 import { decide, type Verdict } from './rule.ts'
 import { unattendedServer } from './unattended-server.ts'
 
@@ -49,14 +59,32 @@ export async function judgeCandidacy(c: ElectionSources & Pick<Cycle, 'dcs' | 'a
  * it would have to wait.
  */
 async function judgeOrderInPause(c: ElectionSources, own: OwnFacts): Promise<Verdict> {
-  const rules = [primaryWithoutAgent, unknownToSuspendedPrimary]
+  const rules = [primaryWithoutAgent, primaryWithLease, unknownToSuspendedPrimary]
   const unasked = { ...own, unattended: await unattendedServer(c), position: null, answers: [] }
   const verdict = decide<SuspensionFacts>(rules, unasked)
-  return verdict.rule === unknownToSuspendedPrimary.name ? decide(rules, await gatherRaceFacts(c, own)) : verdict
+  return verdict.objection ? decide(rules, await gatherRaceFacts(c, own)) : verdict
 }
 
-export function endVacancy(c: Pick<Cycle, 'memory' | 'problems'>): void {
+/**
+ * The election after a revocation does not wait for the old primary's answer. If that answer has arrived since, the winner asks again before its
+ * promotion.
+ * @returns why the old primary may still take writes; `null`: nothing shows that
+ */
+export async function whyRevokedPrimaryMayWrite(c: ElectionSources): Promise<string | null> {
+  await c.fastFailover?.awaitFenceCheck(c.signal)
+  const member = c.fastFailover?.unfencedLeader()
+  if (!member) return null
+  const [unattended, answers] = await Promise.all([
+    unattendedServer(c),
+    askMembers(c, addressesOf([member]), FORMER_LEADER_MS),
+  ])
+  const facts = { unattended, answers, settings: c.settings, now: c.clock.now(), request: null }
+  return decide([primaryWithoutAgent, primaryWithLease], facts).objection?.because ?? null
+}
+
+export function endVacancy(c: Pick<Cycle, 'view' | 'memory' | 'problems'>): void {
   forgetFreeLock(c.memory)
+  if (leaderMember(c.view)?.data.role === 'primary') forgetFailedPromotion(c.memory)
   c.problems.report('dcs_outdated', null)
 }
 
@@ -74,6 +102,8 @@ async function carryOut(
   for (const { level, text } of notes) c.log[level](text)
   for (const { member, verdict: standing, detail } of verdict.considered) considered(c, member, standing, detail)
   if (lookAgainAt !== null) c.alarm.set(lookAgainAt)
+  noteGivingWay(c.memory, verdict.wait, c.clock.now())
+  if (verdict.wait) noteWait(c, verdict.wait)
   if (objection) decided(c, 'stand back', objection)
   if (verdict.withdrawsRequest) await cleanRequest(c)
 }

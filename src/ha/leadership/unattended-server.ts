@@ -5,7 +5,7 @@ import { elapsedMs, type Instant } from '../../cluster/time.ts'
 import { withBudget } from '../../ports/clock.ts'
 import type { RoleAfterPause } from '../../ports/postgres-recovery.ts'
 import type { Observation } from '../../ports/postgres-sql.ts'
-import { isReceiving, observation } from '../local-server.ts'
+import { isReceiving, observation, streamsFrom } from '../local-server.ts'
 import type { Suspect } from '../state/free-lock.ts'
 import { serverAt } from '../upstream.ts'
 import { insideCycleMs } from '../waiting.ts'
@@ -15,8 +15,8 @@ import type { UnattendedServer } from './facts.ts'
 import { noteSuspect } from './free-lock.ts'
 import { leaseOfLostSession, withLastLeader } from './last-leader.ts'
 
-/** How long a server that was left in a pause may take to report its role. Its silence delays the election, so the limit is generous. */
-const LEFT_IN_PAUSE_MS = 3000
+/** How long a server that was left in a pause, or has shown that it runs, may take to report its role. Its silence delays the election, so the limit is generous. */
+const PATIENT_MS = 3000
 
 /**
  * A primary may have lost its agent, and with it the leader key, and go on taking writes because no guard stops it. Only the server itself
@@ -27,7 +27,17 @@ const LEFT_IN_PAUSE_MS = 3000
 export async function unattendedServer(
   c: Pick<
     Cycle,
-    'name' | 'view' | 'settings' | 'memory' | 'clock' | 'signal' | 'postgres' | 'recovery' | 'sql' | 'fastFailover'
+    | 'name'
+    | 'view'
+    | 'settings'
+    | 'memory'
+    | 'clock'
+    | 'signal'
+    | 'postgres'
+    | 'recovery'
+    | 'sql'
+    | 'probes'
+    | 'fastFailover'
   >,
   handedOver: Promise<string | null> = Promise.resolve(null),
 ): Promise<UnattendedServer | null> {
@@ -37,6 +47,7 @@ export async function unattendedServer(
   const asked = await Promise.all(
     suspects(c, seen).map(async (one) => ({
       suspect: one,
+      replies: repliesWhileStreaming(c, one, seen),
       role: await unlessHandedOver(one, roleOf(c, one), handedOver),
     })),
   )
@@ -44,17 +55,35 @@ export async function unattendedServer(
   if (!found) return null
   const { suspect, role } = found
   const { name, sign, leaseUntil } = suspect
+  // A server that refuses the login of this check, or is too busy for it, shows in other ways that it runs.
+  const isUnsure = role === 'unknown' && !c.settings.standbyCluster && (await handedOver) !== name
+  const hasSentWal = isUnsure && isSender(suspect, seen) && isReceiving(c.memory, seen)
+  // At the first look, that WAL may be from before the lease guard stopped the server.
+  const sendsWal = hasSentWal && (sign !== 'lease-may-run' || suspect === c.memory.freeLock.suspect)
+  const isAlive = sendsWal || (isUnsure && (await found.replies))
   const now = c.clock.now()
-  // A server without a free connection slot for this check still sends its WAL. If no guard will stop it, the arriving WAL counts as its answer
-  // that it is a primary.
-  const sendsWal =
-    role === 'unknown' && sign !== 'lease-may-run' && !c.settings.standbyCluster && isReceiving(c.memory, seen)
-  const heardAt = role === 'unknown' && !sendsWal ? suspect.heardAt : now
-  const isPrimary = suspect.isPrimary || role === 'primary' || sendsWal
-  noteSuspect(c.memory, mayWrite(role) ? { ...suspect, isPrimary, heardAt } : null)
-  const isSlow = role === 'unknown' && (suspect.isPrimary || isReceiving(c.memory, seen))
+  const heardAt = role === 'unknown' && !isAlive ? suspect.heardAt : now
+  const isPrimary = suspect.isPrimary || role === 'primary' || isAlive
+  noteSuspect(c.memory, mayWrite(role) ? { ...suspect, isPrimary, hasSentWal, heardAt } : null)
+  const isSlow = role === 'unknown' && (isPrimary || isReceiving(c.memory, seen))
   const times = { silentMs: elapsedMs(heardAt, now), suspectedMs: elapsedMs(suspect.since, now) }
   return { name, sign, role, isSlow, ...times, hasLeaseLeft: leaseUntil !== undefined && now < leaseUntil }
+}
+
+/** Without a lease guard, WAL that arrives through another standby counts too, because nothing else would stop the primary. */
+function isSender({ server, sign }: Suspect, seen: Observation | null): boolean {
+  return sign !== 'lease-may-run' || (server.kind === 'member' && seen !== null && streamsFrom(seen, server.member))
+}
+
+/** A primary cannot become a standby without ending its streams. So while one lasts, any reply to a new connection is that of a primary. */
+async function repliesWhileStreaming(
+  c: Pick<Cycle, 'clock' | 'signal' | 'probes' | 'fastFailover'>,
+  { name, server }: Suspect,
+  seen: Observation | null,
+): Promise<boolean> {
+  const url = server.kind === 'member' && seen && streamsFrom(seen, server.member) ? server.member.data.connUrl : null
+  if (url === null || name === c.fastFailover?.revokedLeader()) return false
+  return (await withBudget(c.clock, FORMER_LEADER_MS, c.signal, (budget) => c.probes.reaches(url, budget))) === true
 }
 
 const mayWrite = (role: RoleAfterPause): boolean => role !== 'standby' && role !== 'not-running'
@@ -74,16 +103,18 @@ function unlessHandedOver(
 
 function roleOf(
   c: Pick<Cycle, 'settings' | 'memory' | 'clock' | 'signal' | 'recovery' | 'fastFailover'>,
-  { sign, server }: Suspect,
+  { sign, server, isPrimary }: Suspect,
 ): Promise<RoleAfterPause> {
+  // The voters probe a revoked leader beside the election, so that a silent one delays nothing (fast-failover/fence-check.ts).
   const isRevoked = server.kind === 'member' && server.member.name === c.fastFailover?.revokedLeader()
   if (isRevoked) return Promise.resolve('not-running')
-  const limitMs = sign === 'left-in-pause' ? insideCycleMs(c, LEFT_IN_PAUSE_MS) : FORMER_LEADER_MS
+  const limitMs =
+    sign === 'left-in-pause' || isPrimary ? Math.max(FORMER_LEADER_MS, insideCycleMs(c, PATIENT_MS)) : FORMER_LEADER_MS
   const question = sign === 'left-in-pause' ? 'roleAfterPause' : 'roleOf'
   return withBudget(c.clock, limitMs, c.signal, (budget) => c.recovery[question](server, budget.signal))
 }
 
-type Search = Pick<Cycle, 'name' | 'view' | 'settings' | 'memory' | 'clock'>
+type Search = Pick<Cycle, 'name' | 'view' | 'settings' | 'memory' | 'clock' | 'fastFailover'>
 
 function suspects(c: Search, seen: Observation | null): readonly Suspect[] {
   const { lockedView } = c.memory.store
@@ -93,7 +124,11 @@ function suspects(c: Search, seen: Observation | null): readonly Suspect[] {
   // If this agent has not seen the last leader itself, the record of that leader in `status` may be outdated. The server that sends WAL to this
   // standby is then suspected first.
   const isWitnessed = witnessed && (witnessed.name === c.name || memberAddress(witnessed).host !== null)
-  const first = c.memory.freeLock.suspect ?? (isWitnessed ? null : walSender(c, seen))
+  const unfenced = lastLeader(c, c.fastFailover?.unfencedLeader() ?? null)
+  const first =
+    c.memory.freeLock.suspect ??
+    (unfenced && { ...unfenced, isPrimary: true }) ??
+    (isWitnessed ? null : walSender(c, seen))
   return [first, leader?.name === first?.name ? null : leader].filter((one) => one !== null)
 }
 

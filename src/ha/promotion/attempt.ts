@@ -7,6 +7,7 @@ export const NO_PROMOTION: Promotion = {
   prePromote: 'none',
   isRequestedInPause: false,
   failed: false,
+  obstructedAt: null,
   reserved: null,
   begun: false,
   isOfThisPause: false,
@@ -26,7 +27,7 @@ function change(memory: Known, changes: Partial<Promotion>): void {
  */
 export function endAttempt({ memory }: { readonly memory: Known }): void {
   if (memory.promotion.prePromote !== 'running')
-    change(memory, { prePromote: 'none', isRequestedInPause: false, failed: false })
+    change(memory, { prePromote: 'none', isRequestedInPause: false, failed: false, obstructedAt: null })
 }
 
 export function noteRequestedInPause(memory: Known): void {
@@ -37,13 +38,27 @@ export function notePrePromote(memory: Known, prePromote: Promotion['prePromote'
   change(memory, { prePromote })
 }
 
+/** @returns when the first obstacle appeared */
+export function noteObstructed(memory: Known, now: Instant): Instant {
+  const obstructedAt = memory.promotion.obstructedAt ?? now
+  change(memory, { obstructedAt })
+  return obstructedAt
+}
+
 export function noteReserved(memory: Known, reserved: Timeline): void {
   change(memory, { reserved, begun: false })
 }
 
 export function noteBegun(memory: Known & Pick<Memory, 'settings'>): void {
   const isOfThisPause = memory.settings.paused
-  change(memory, { prePromote: 'none', isRequestedInPause: false, begun: true, isOfThisPause, replay: null })
+  change(memory, {
+    prePromote: 'none',
+    isRequestedInPause: false,
+    begun: true,
+    isOfThisPause,
+    replay: null,
+    obstructedAt: null,
+  })
 }
 
 export function endPromotionInPause({ memory }: { readonly memory: Known }): void {

@@ -1,9 +1,12 @@
 import { isStarting } from '../../cluster/instance.ts'
+import { withBudget } from '../../ports/clock.ts'
 import { observation } from '../local-server.ts'
 import type { Cycle } from '../world.ts'
 
 /** The checkpoint after a promotion is delayed by this much, because it saturates the disk, and the first commits would wait behind it. */
 const CHECKPOINT_DELAY_MS = 300
+/** The first commits may wait for this cycle. A control file that is not read in time costs only a needless checkpoint. */
+const CONTROL_FILE_MS = 1000
 
 /**
  * After a promotion the control file shows the old timeline until the first checkpoint, and until then other members must not rewind from
@@ -20,7 +23,8 @@ export async function checkpointAfterPromotion(
     if (memory.checkpoint.state === 'written') memory.checkpoint = { timeline, state: 'announced' }
     return
   }
-  const isThere = (await dataDirectory.controlData(c.signal))?.checkpointTimeline === timeline
+  const control = await withBudget(clock, CONTROL_FILE_MS, c.signal, ({ signal }) => dataDirectory.controlData(signal))
+  const isThere = control?.checkpointTimeline === timeline
   const own = { timeline, state: isThere ? 'announced' : 'running' } as const
   memory.checkpoint = own
   if (isThere) return

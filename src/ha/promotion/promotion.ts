@@ -5,12 +5,16 @@
  * server lacks, and this server's first commit waits for the standbys that the `sync` key promises. A promotion cannot be taken
  * back, so every check comes before it. Each cycle begins at the first check, because the facts may have changed during a wait.
  */
+
 import { longAction } from '../../cluster/reports/long-action.ts'
+import type { Wait } from '../../cluster/reports/waits.ts'
 import type { Timeline } from '../../cluster/wal/timeline.ts'
 import { endCatchUp, letStandbysCatchUp } from '../admission/catch-up.ts'
+import { noteWait } from '../current-wait.ts'
 import { swapObjectionToPromotion } from '../demotion/cluster-swap.ts'
 import { whyNotPromoteOnInheritedLock } from '../leadership/inherited-lock.ts'
 import { collectPromises } from '../leadership/promises.ts'
+import { whyRevokedPrimaryMayWrite } from '../leadership/take-lock.ts'
 import { forgetTimeline } from '../local-server.ts'
 import { armFence, isLeader } from '../lock/lease.ts'
 import { releaseLock, stepAside } from '../lock/lock.ts'
@@ -22,14 +26,20 @@ import type { Facts } from '../situation/situation.ts'
 import { notePromoting } from '../sync/readiness.ts'
 import { prepareSyncForPromotion } from '../sync/step.ts'
 import { type Cycle, did } from '../world.ts'
-import { noteBegun, noteOutcome, notePrePromote, noteRequestedInPause } from './attempt.ts'
+import { noteBegun, noteObstructed, noteOutcome, notePrePromote, noteRequestedInPause } from './attempt.ts'
+import { mayPassOn, waitOrPassOn } from './passing-on.ts'
 import { reserveTimeline } from './reserve-timeline.ts'
 
-/** `step aside` releases the lock and also leaves the next election to the other members, because this one would fail again. */
+/**
+ * `step aside` releases the lock and also leaves the next election to the other members, because this one would fail again. `retry` is for an
+ * obstacle that another member may not have.
+ */
 type Clearance =
   | { readonly next: 'promote'; readonly timeline: Timeline }
   | { readonly next: 'run script' }
-  | { readonly next: 'wait' | 'release' | 'step aside'; readonly because: CycleResult }
+  | { readonly next: 'wait'; readonly wait: Wait; readonly because: CycleResult }
+  | { readonly next: 'retry'; readonly obstacle: string; readonly because: CycleResult }
+  | { readonly next: 'release' | 'step aside'; readonly because: CycleResult }
 
 export async function seekPromotion(c: Cycle, { lock }: Facts): Promise<CycleResult> {
   notePrimaryRecord(c, false)
@@ -53,6 +63,11 @@ export async function seekPromotion(c: Cycle, { lock }: Facts): Promise<CycleRes
   if (!wasFenced) await c.fence.disable()
   if (clearance.next === 'run script')
     return beginOrBusy(c, longAction('promote'), begun, (signal) => runScript(c, signal))
+  if (clearance.next === 'retry') {
+    const since = noteObstructed(c.memory, c.clock.now())
+    return (await waitOrPassOn(c, 'obstacle', since, clearance.obstacle)) ?? clearance.because
+  }
+  if (clearance.next === 'wait') noteWait(c, clearance.wait)
   if (clearance.next === 'release') await releaseLock(c, c.signal)
   if (clearance.next === 'step aside') await stepAside(c, 'promotion')
   return clearance.because
@@ -79,26 +94,40 @@ async function getClearance(c: Cycle, lock: Facts['lock']): Promise<Clearance> {
 
   // The old primary may only be frozen. Enough voters must have left it, or it could still acknowledge commits.
   const votes = await collectPromises(c)
-  if (votes.kind === 'wait') return { next: 'wait', because: result('promotion-postponed-votes', votes.because) }
-  if (votes.kind === 'give up') return { next: 'release', because: result('lock-released-votes', votes.because) }
+  if (votes.kind === 'wait')
+    return { next: 'wait', wait: votes.wait, because: result('promotion-postponed-votes', votes.wait.because) }
+  if (votes.kind !== 'promote') {
+    const next = votes.kind === 'overdue' && (await mayPassOn(c)) ? 'step aside' : 'release'
+    return { next, because: result('lock-released-votes', votes.because) }
+  }
 
   // The script comes before the reservation. Otherwise a script that always refuses would use up timeline numbers.
   if (c.lifecycle.hasPrePromoteScript() && memory.promotion.prePromote !== 'passed') return { next: 'run script' }
 
   // Clients must not read rows that only this server has, because the next failover could lose them.
   const lag = await letStandbysCatchUp(c, votes.answers)
-  if (lag !== null) return { next: 'wait', because: result('promotion-postponed-standbys', lag) }
+  if (lag !== null) return { next: 'wait', wait: lag, because: result('promotion-postponed-standbys', lag.because) }
+
+  // This is the last check that changes nothing, so that a distant primary without a lease guard has the most time to answer.
+  const alive = await whyRevokedPrimaryMayWrite(c)
+  if (alive !== null) return { next: 'release', because: result('lock-released-votes', alive) }
 
   // Elections rely on this order: the leader of the `sync` key has reserved a timeline above all earlier ones.
-  const timeline = await reserveTimeline(c)
-  if (timeline === null) return { next: 'wait', because: result('promotion-postponed-timeline') }
+  const reserved = await reserveTimeline(c)
+  if ('obstacle' in reserved)
+    return { next: 'retry', ...reserved, because: result('promotion-postponed-timeline', reserved.obstacle) }
 
   const sync = await prepareSyncForPromotion(c)
-  if (sync === 'ready') return { next: 'promote', timeline }
-  if (sync === 'refused') return { next: 'wait', because: result('promotion-postponed-sync') }
+  if (sync === 'ready') return { next: 'promote', ...reserved }
+  if (sync === 'refused')
+    return {
+      next: 'retry',
+      obstacle: 'the DCS has not accepted its sync key',
+      because: result('promotion-postponed-sync'),
+    }
   c.alarm.set(c.clock.now())
   const unenforced = 'commits would not wait for a standby until the running restartpoint ends'
-  return { next: 'wait', because: result('promotion-postponed-standbys', unenforced) }
+  return { next: 'retry', obstacle: unenforced, because: result('promotion-postponed-standbys', unenforced) }
 }
 
 /** The `pre_promote` script may take long, so it runs beside the cycles that renew the lock. The next cycle acts on its answer. */

@@ -13,17 +13,16 @@ import { noteReserved } from './attempt.ts'
  * Reserves the number of the next timeline in the DCS before PostgreSQL is promoted. PostgreSQL knows only the numbers in its own files. Suppose
  * that member A is promoted to timeline N and is lost. Member B, which never heard of that, would then begin a timeline N too. Neither PostgreSQL
  * nor a comparison of numbers could tell the two apart later, and one member would replay the other's WAL.
- * @returns `null` if the number could not be reserved; the promotion then has to wait
  */
 export async function reserveTimeline(
   c: StatusScope & Pick<Cycle, 'journal' | 'archiveWatch'>,
-): Promise<Timeline | null> {
+): Promise<{ readonly timeline: Timeline } | { readonly obstacle: string }> {
   const { view, memory, sql, dcs } = c
   const { reserved, begun } = memory.promotion
   // An earlier cycle has reserved the timeline, for a promotion that was postponed.
-  if (reserved !== null && !begun && view.status.timeline === reserved) return reserved
+  if (reserved !== null && !begun && view.status.timeline === reserved) return { timeline: reserved }
   const own = await sql.identifyTimeline(c.signal)
-  if (own === null) return null
+  if (own === null) return { obstacle: 'neither PostgreSQL nor its WAL files show which timeline it is on' }
   // The write to `status` below replaces the last primary's record of its unarchived WAL, so that record is taken over first.
   await inheritBacklog(c, own)
   const told = [...view.members, ...(memory.store.lockedView?.members ?? [])].map((member) => member.data.timeline)
@@ -46,9 +45,9 @@ export async function reserveTimeline(
   }
   const written = await inStore(c, (budget) => dcs.writeStatus(status, budget))
   did(c, 'reserve timeline', { timeline: next, outcome: written.kind })
-  if (written.kind !== 'done') return null
+  if (written.kind !== 'done') return { obstacle: `its timeline could not be reserved in DCS: ${written.reason}` }
   noteReserved(memory, next)
-  return next
+  return { timeline: next }
 }
 
 /**

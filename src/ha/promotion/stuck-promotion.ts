@@ -1,9 +1,11 @@
+import { boundedWait, endlessWait } from '../../cluster/reports/waits.ts'
 import { syncMode } from '../../cluster/settings/settings.ts'
 import { elapsedMs, later } from '../../cluster/time.ts'
 import type { Observation } from '../../ports/postgres-sql.ts'
+import { noteWait } from '../current-wait.ts'
 import { STALL_STEP_DOWN_INTERVAL_MS, stepDown } from '../demotion/step-down.ts'
 import { noteGivenBack } from '../leadership/free-lock.ts'
-import { type SuccessorSearch, successorHas } from '../leadership/successors.ts'
+import { hasUntriedSuccessor, type SuccessorSearch } from '../leadership/successors.ts'
 import { observation, walPosition } from '../local-server.ts'
 import { type CycleResult, result } from '../messages.ts'
 import type { Facts } from '../situation/situation.ts'
@@ -50,8 +52,13 @@ async function freeStuckPromotion(c: Cycle): Promise<CycleResult | null> {
   }
   await terminateBlockers(c, 'always')
   const mayHandOver = handedOverAt === null || elapsedMs(handedOverAt, now) >= STALL_STEP_DOWN_INTERVAL_MS
-  const limitMs = settings.primaryStallTimeoutMs
-  if (!mayHandOver || limitMs === 0 || stalledMs < limitMs || !(await prepareHandover(c, seen))) return null
+  if (settings.primaryStallTimeoutMs === 0) return null
+  const because = `its promotion makes no progress (wait event: ${seen.activity?.startupWait ?? 'none'})`
+  const wait = boundedWait('stuck replay', since, { settings, now }, because)
+  if (wait || !mayHandOver || !(await prepareHandover(c, seen))) {
+    noteWait(c, wait ?? endlessWait('successor', because))
+    return null
+  }
   noteHandover(memory, clock.now())
   noteGivenBack(memory, 'promotion', clock.now())
   await stepDown(c, 'promotion stuck')
@@ -63,7 +70,7 @@ async function prepareHandover(c: SyncScope & SuccessorSearch, seen: Observation
   // Until it has streamed, a restarted standby does not show how much WAL is on its disk.
   if (seen.receivedLsn === 0) return false
   if (syncMode(c.settings) !== 'off') await nameCaughtUpStandbys(c)
-  if (!(await successorHas(c, walPosition(seen)))) return false
+  if (!(await hasUntriedSuccessor(c, { requiredLsn: walPosition(seen) }))) return false
   // The promotion may have finished while the other members were asked.
   c.sql.forgetObservation()
   const again = await observation(c)

@@ -7,6 +7,10 @@ import type { SignOfPrimary } from '../leadership/facts.ts'
 export interface FreeLock {
   /** When this member first saw that the lock was free. */
   readonly since: Instant | null
+  /** This member was cut off from the DCS for `ttl` or longer, and has seen no leader since. */
+  readonly wasCutOff: boolean
+  /** When this member first left the lock to a better member, or to the candidate of a request. */
+  readonly gaveWayAt: Instant | null
   /** Since when another member has been about to start its server; `null`: none is. */
   readonly startSeenAt: Instant | null
   /** Since when a standby that will not lead has had more WAL than this member; `null`: none has. */
@@ -53,6 +57,8 @@ export interface Suspect {
   readonly server: Upstream
   /** The suspect server has said or shown that it is a primary since the lock became free. */
   readonly isPrimary: boolean
+  /** Its WAL has arrived since the cycle before, which may have been before the lock became free. */
+  readonly hasSentWal?: boolean
   /** When the suspect server last answered, or was first asked. */
   readonly heardAt: Instant
   readonly since: Instant

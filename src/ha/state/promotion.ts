@@ -10,6 +10,8 @@ export interface Promotion {
   readonly isRequestedInPause: boolean
   /** The last promotion did not succeed. */
   readonly failed: boolean
+  /** When an obstacle first postponed the promotion, since this member last won the lock. */
+  readonly obstructedAt: Instant | null
   /** The timeline that this agent has reserved for the promotion. A view of the DCS may not show it yet, or may no longer show it. */
   readonly reserved: Timeline | null
   /** PostgreSQL was asked to promote onto the reserved timeline, so a further attempt must reserve another timeline ID. */

@@ -9,6 +9,7 @@ import { problemsReference } from './problems-reference.ts'
 import { restReference } from './rest-reference.ts'
 import { rulesReference } from './rules-reference.ts'
 import { situationsReference } from './situations-reference.ts'
+import { waitsReference } from './waits-reference.ts'
 
 /** A committed file that is made, wholly or in part, from the sources. */
 interface GeneratedFile {
@@ -41,6 +42,7 @@ export const GENERATED_FILES: readonly GeneratedFile[] = [
   },
   page('docs/development/rules.md', rulesReference),
   page('docs/development/situations.md', situationsReference),
+  page('docs/waits.md', waitsReference),
   page('docs/cli.md', cliReference),
   page('docs/rest-api.md', restReference),
   page('docs/metrics.md', metricsReference),

@@ -2,6 +2,7 @@ import { type ClusterView, lockOwner, memberNamed } from '../../../src/cluster/k
 import { problemsJson } from '../../../src/cluster/reports/member-problem.ts'
 import { progressJson } from '../../../src/cluster/reports/progress.ts'
 import { voteOf } from '../../../src/cluster/reports/vote.ts'
+import { waitJson } from '../../../src/cluster/reports/waits.ts'
 import type { JsonObject } from '../../../src/cluster/text/json.ts'
 import { elapsedMs } from '../../../src/cluster/time.ts'
 import { answerOf, type ClusterFacts, type SeenMember } from '../../../src/diagnostics/status/facts.ts'
@@ -143,6 +144,7 @@ function documentOf({ ha, host, isStopping }: Agent): JsonObject {
     dashboard: {
       holds_lock: isLeader(ha),
       store_heard_ms_ago: elapsedMs(ha.memory.store.trust.readAt, ha.clock.now()),
+      ...waitJson(ha.memory.wait, ha.clock.now()),
       agent_stopping: isStopping,
       action: ha.actions.running?.text ?? null,
       commit_settings: { fsync: true, synchronous_standby_names: seen?.synchronousStandbyNames ?? '' },

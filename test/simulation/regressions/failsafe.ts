@@ -5,7 +5,7 @@ import { isolate } from '../faults/wires.ts'
 import type { Scenario } from '../scenario.ts'
 import { STORE } from '../store/service.ts'
 import { mishearing, misreading, overriding } from '../world/filters.ts'
-import { deaf, ELECTION_AS_READ } from './blind.ts'
+import { deaf, ELECTION_AS_READ, MUTE_SERVERS } from './blind.ts'
 
 function withoutFailsafe(view: ClusterView): ClusterView {
   return { ...view, failsafe: view.failsafe && { ...view.failsafe, document: null } }
@@ -71,11 +71,14 @@ export const failsafeOrdered: Scenario = {
     name: 'even an order waits while there is a sign of a primary',
     out: {
       // To disable the safeguard, the status answers hide that a member has consented to failsafe mode, and show a primary as unreachable.
-      filters: mishearing((answer) => {
-        if (answer.kind === 'unreachable') return answer
-        const { failsafeActive: _, ...rest } = answer
-        return rest.inRecovery ? rest : { kind: 'unreachable', name: rest.name }
-      }),
+      filters: {
+        ...MUTE_SERVERS,
+        ...mishearing((answer) => {
+          if (answer.kind === 'unreachable') return answer
+          const { failsafeActive: _, ...rest } = answer
+          return rest.inRecovery ? rest : { kind: 'unreachable', name: rest.name }
+        }),
+      },
     },
   },
   async play(stage) {
@@ -117,6 +120,7 @@ export const failsafeHeir: Scenario = {
     await stage.run(4000)
     back()
     for (const { server } of world.hosts.values()) server.prePromote = { ms: 1, passes: true }
+    await stage.until('a leads again', () => stage.primary?.name === 'a')
     await stage.settled()
   },
 }
@@ -151,9 +155,9 @@ export const failsafeOfYesterday: Scenario = {
   name: 'failsafe: a member is told to race by an old copy of the store, and has been left out of the record since',
   config: { failsafe_mode: true, ttl: 5, loop_wait: 1, retry_timeout: 1 },
   tags: { a: { nofailover: true } },
-  // Member `a` has more WAL than `outsider`, so its answer alone would keep `outsider` from taking over. The filter hides that answer, to test only
+  // Member `a` has more WAL than `outsider`, so its answer alone would keep `outsider` from taking over. The filter shows it as stopped, to test only
   // the safeguard.
-  filters: mishearing((answer) => (answer.name === 'a' ? { kind: 'unreachable', name: 'a' } : answer)),
+  filters: mishearing((answer) => (answer.name === 'a' ? { kind: 'unreachable', name: 'a', stopped: true } : answer)),
   guard: ELECTION_AS_READ,
   async play(stage) {
     const { world, leader, standbys } = stage

@@ -6,6 +6,7 @@ import { isolate } from '../faults/wires.ts'
 import type { Scenario } from '../scenario.ts'
 import { STORE } from '../store/service.ts'
 import { type Filters, overriding } from '../world/filters.ts'
+import { MUTE_SERVERS } from './blind.ts'
 
 /** Makes a newly acquired lease endless, so that the agent believes that it has the lock until the DCS tells it otherwise. */
 const ENDLESS_LEASES: Partial<Filters> = {
@@ -70,6 +71,8 @@ export const agentKilled: Scenario = {
 
 export const agentFrozen: Scenario = {
   name: 'the agent of the primary is frozen for a minute',
+  // The standbys would not promote beside a server that they reach, so it is hidden to test only the lease guard.
+  filters: MUTE_SERVERS,
   guard: { name: 'the lease guard', out: { options: { fence: false } } },
   async play(stage) {
     const { leader } = stage

@@ -112,6 +112,7 @@ export class SimPeers implements Peers {
           lsn: vote?.walEnd ?? walEnd(0),
           ...(vote ? { follows: vote.follows } : {}),
           ...(vote?.replayed ? { replayed: vote.replayed } : {}),
+          ...(vote?.promotionFailed ? { promotionFailed: true } : {}),
           ...(vote?.heardTimeline ? { heardTimeline: vote.heardTimeline } : {}),
           role: agent.postgres.postgres.role,
           // As in the real REST API, a replica reports the timeline that its agent remembers.

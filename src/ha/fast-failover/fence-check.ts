@@ -1,0 +1,94 @@
+/**
+ * Checks that the lease guard has suspended a primary whose heartbeats have ended. The protocol does not rely on this check, which catches a
+ * primary whose guard was killed together with its agent.
+ *
+ * The revocation and the election do not wait for the probe, but look whether its answer has come. Only the promotion waits, and only for a
+ * server that has answered since its heartbeats ended, for twice the time that it took then. So a lost host delays nothing, and a distant or
+ * busy one gets the time that it needs.
+ */
+import type { Member } from '../../cluster/keys/member.ts'
+import { elapsedMs, type Instant, LONG_AGO, later } from '../../cluster/time.ts'
+import type { Lsn } from '../../cluster/wal/lsn.ts'
+import { withBudget } from '../../ports/clock.ts'
+import { streamsFrom } from '../local-server.ts'
+import type { PeerLeaseContext } from './context.ts'
+
+const ANSWER_MS = 5000
+
+type Prober = Pick<PeerLeaseContext, 'clock' | 'signal' | 'probes' | 'sql'>
+
+export class FenceCheck {
+  readonly #c: Prober
+  readonly primary: Member
+  /** When the voter's promise ends. By then the guard must have acted. */
+  readonly dueAt: Instant
+  #answeredAt: Instant = LONG_AGO
+  #probedAt: Instant = LONG_AGO
+  #tookMs = 0
+  #hasStirred = false
+  #sentLsn: Lsn | null = null
+
+  constructor(context: Prober, primary: Member, dueAt: Instant) {
+    this.#c = context
+    this.primary = primary
+    this.dueAt = dueAt
+  }
+
+  /** The server has answered after its guard's last moment. No later silence takes that back. */
+  get isUnfenced(): boolean {
+    return this.#answeredAt >= this.dueAt
+  }
+
+  /** Whether the server may run. An earlier answer and new WAL count only until the next probe, because they may predate the suspension. */
+  get showsLife(): boolean {
+    return this.isUnfenced || this.#hasStirred
+  }
+
+  get hasProbed(): boolean {
+    return this.#probedAt !== LONG_AGO
+  }
+
+  /** When a server that runs should have answered the last probe. */
+  get answerDueAt(): Instant {
+    return later(this.#probedAt, 2 * this.#tookMs)
+  }
+
+  /** Times an answer while the peer lease still runs. That answer says nothing about the guard. */
+  async measure(): Promise<void> {
+    const sentAt = this.#c.clock.now()
+    if (await this.#answers()) this.#tookMs = elapsedMs(sentAt, this.#c.clock.now())
+  }
+
+  /** Begins a probe, and returns after `forMs` whether or not it has been answered. */
+  async probe(forMs: number): Promise<void> {
+    const { clock, signal } = this.#c
+    this.#hasStirred = false
+    this.#probedAt = clock.now()
+    void this.#answers().then((hasAnswered) => {
+      if (!hasAnswered) return
+      this.#answeredAt = clock.now()
+      this.#hasStirred = true
+    })
+    void this.#lookForWal()
+    void clock.sleep(forMs / 2, signal).then(() => this.#lookForWal())
+    await clock.sleep(forMs, signal)
+  }
+
+  /** No login is made, so an expired password or a full `max_connections` hides nothing. */
+  async #answers(): Promise<boolean> {
+    const { clock, signal, probes } = this.#c
+    const url = this.primary.data.connUrl
+    return (
+      url !== null && (await withBudget(clock, ANSWER_MS, signal, (budget) => probes.reaches(url, budget))) === true
+    )
+  }
+
+  /** Open sessions may go on writing while a firewall or a frozen postmaster keeps new connections out. */
+  async #lookForWal(): Promise<void> {
+    const look = await this.#c.sql.look(this.#c.signal)
+    if (look.kind !== 'observed' || !streamsFrom(look.observation, this.primary)) return
+    const sent = look.observation.walReceiver?.latestEndLsn ?? null
+    if (sent !== null && sent > (this.#sentLsn ?? sent)) this.#hasStirred = true
+    this.#sentLsn = sent
+  }
+}

@@ -1,0 +1,66 @@
+/**
+ * A winner that cannot be promoted passes the lock on. Its server goes on running if it can, because the successor may need its vote and its copy of
+ * the WAL.
+ *
+ * Invariant: the lock is released only for a member that has all of this member's WAL, and whose own promotion has not just failed. So no commit
+ * is lost, and if all members have the same obstacle, the last one keeps the lock and goes on trying.
+ */
+
+import { isSyncLeader } from '../../cluster/keys/sync-state.ts'
+import { type BoundedWait, boundedWait, endlessWait } from '../../cluster/reports/waits.ts'
+import type { Instant } from '../../cluster/time.ts'
+import { noteWait } from '../current-wait.ts'
+import { endLongAction } from '../demotion/demotion.ts'
+import { stepDown } from '../demotion/step-down.ts'
+import { noteGivenBack } from '../leadership/free-lock.ts'
+import { ownPosition } from '../leadership/own-position.ts'
+import { hasUntriedSuccessor } from '../leadership/successors.ts'
+import { isPrimaryOrPromoting } from '../local-server.ts'
+import { stepAside } from '../lock/lock.ts'
+import { type CycleResult, result } from '../messages.ts'
+import { isSyncActive } from '../sync/active.ts'
+import { nameCaughtUpStandbys } from '../sync/handover.ts'
+import type { Cycle } from '../world.ts'
+
+/** @returns `null`: this member keeps the lock, and `status` shows its wait */
+export async function waitOrPassOn(
+  c: Cycle,
+  name: BoundedWait,
+  since: Instant,
+  because: string,
+): Promise<CycleResult | null> {
+  const wait = boundedWait(name, since, { settings: c.settings, now: c.clock.now() }, because)
+  if (wait || !(await mayPassOn(c))) {
+    noteWait(c, wait ?? endlessWait('successor', because))
+    return null
+  }
+  c.log.warning(`This member cannot be promoted, and passes the leader lock on: ${because}`)
+  await release(c)
+  return result('lock-passed-on', because)
+}
+
+async function release(c: Cycle): Promise<void> {
+  if (c.memory.promotion.prePromote === 'running') await endLongAction(c)
+  // The fence runs from the moment at which PostgreSQL may get the request, and a request that hangs may still arrive.
+  if (!c.fence.isRunning && !c.actions.running && !(await isPrimaryOrPromoting(c))) return stepAside(c, 'promotion')
+  noteGivenBack(c.memory, 'promotion', c.clock.now())
+  await stepDown(c, 'disk hangs')
+}
+
+/** Watches the long action that runs the `pre_promote` script, or writes the files that ask PostgreSQL to promote. */
+export async function watchPromotionRequest(c: Cycle): Promise<CycleResult | null> {
+  const { since } = c.actions
+  if (since === null || c.postgres.role === 'promoted' || c.postgres.role === 'primary') return null
+  return c.memory.promotion.prePromote === 'running'
+    ? waitOrPassOn(c, 'script', since, 'its pre_promote script has not ended')
+    : waitOrPassOn(c, 'obstacle', since, 'the request to promote PostgreSQL has not been written yet')
+}
+
+export async function mayPassOn(c: Cycle): Promise<boolean> {
+  const position = await ownPosition(c)
+  const requiredLsn = position?.lsn ?? c.memory.position.lsn
+  // In a pause no other member would take the lock.
+  if (requiredLsn === null || c.settings.paused) return false
+  if (position && isSyncActive(c) && isSyncLeader(c.view.sync, c.name)) await nameCaughtUpStandbys(c)
+  return hasUntriedSuccessor(c, { requiredLsn, votes: position !== null })
+}
