@@ -21,6 +21,7 @@ import { nodesCondition } from './core/nodes-condition.ts'
 import { access } from './core/objects/access.ts'
 import type { Protection } from './core/objects/budgets.ts'
 import { services } from './core/objects/services.ts'
+import { done, failed, failureOf, type Outcome } from './core/outcome.ts'
 import {
   clusterStatus,
   deletingStatus,
@@ -72,6 +73,9 @@ import { keepVersion, withVersionOfData } from './upgrade/upgrade.ts'
 
 type Deps = Pick<ReconcileScope, 'api' | 'clock' | 'log' | 'settings' | 'workingSince'>
 
+/** The milliseconds until the next reconcile, or `null` to wait for a change. */
+type AgainMs = number | null
+
 const NO_IMAGE = 'no image is named: set docker_image in the settings of the operator, or spec.dockerImage'
 
 /** This deadline for applying a cluster's objects is short, since a drain and the status wait behind a request that hangs. */
@@ -108,8 +112,7 @@ export class Reconciler {
     for (const work of ['certificates', 'REST certificate']) this.#recent.forget(`${uid} ${work}`)
   }
 
-  /** @returns the milliseconds until the next reconcile, or `null` to wait for a change */
-  async reconcile(reference: Reference, signal: AbortSignal): Promise<number | null> {
+  async reconcile(reference: Reference, signal: AbortSignal): Promise<AgainMs> {
     const { api, clock, log, settings } = this.#deps
     const scope = { ...this.#deps, recent: this.#recent, budget: budgetOf(clock, RECONCILE_MS, signal) }
     const found = await api.get(reference, scope.budget)
@@ -135,20 +138,22 @@ export class Reconciler {
       await report.tell((previous, now) => invalidStatus({ generation, previous }, parsed.problems, now))
       return (await serveRunningMembers(scope, object, report)) ? null : RETRY_MS
     }
+    const trouble = await keepFinalizer(withTime(scope, OBJECTS_MS), object)
     const outcome =
-      (await keepFinalizer(withTime(scope, OBJECTS_MS), object)) ??
-      (await make({ ...scope, manifest: parsed.manifest }, report, this).catch((error: unknown) => {
-        log.debug(error instanceof Error ? (error.stack ?? '') : '')
-        return errorText(error)
-      }))
-    if (outcome === null || typeof outcome === 'number') return outcome
+      trouble !== null
+        ? failed(trouble)
+        : await followManifest({ ...scope, manifest: parsed.manifest }, report, this).catch((error: unknown) => {
+            log.debug(error instanceof Error ? (error.stack ?? '') : '')
+            return failed(errorText(error))
+          })
+    if (outcome.kind === 'done') return outcome.value
     await report.tell((previous, now) =>
-      typeof outcome === 'string'
-        ? failedStatus({ generation, previous }, outcome, now)
+      outcome.kind === 'failed'
+        ? failedStatus({ generation, previous }, outcome.reason, now)
         : waitingStatus({ generation, previous }, outcome, now),
     )
     await serveRunningMembers(withTime(scope, RECONCILE_MS), object, report)
-    return typeof outcome === 'string' ? RETRY_MS : SOON_MS
+    return outcome.kind === 'failed' ? RETRY_MS : SOON_MS
   }
 }
 
@@ -186,7 +191,7 @@ async function keepFoundation(
   store: Store,
   turns: ImageTurns,
   report: Pick<Report, 'note' | 'status'>,
-): Promise<Foundation | Wait | string> {
+): Promise<Outcome<Foundation> | Wait> {
   const { api, manifest, settings, budget } = scope
   const { namespace, name, spec } = manifest
   const applied = await readApplied(scope)
@@ -194,29 +199,29 @@ async function keepFoundation(
     keepUserSecrets(scope, { applied, hasData: store.system !== '' }, report),
     agentPassword(scope, applied),
     keepCertificates(scope),
-    api.list({ apiVersion: 'v1', kind: 'Pod' }, namespace, labelsOf(manifest, settings), budget),
+    api.listOrFailure({ apiVersion: 'v1', kind: 'Pod' }, namespace, labelsOf(manifest, settings), budget),
   ])
-  if (typeof secrets === 'string') return secrets
-  const known = secrets.passwords
-  if (typeof agents === 'string') return agents
-  if (typeof pods === 'string') return pods
+  if (secrets.kind !== 'done') return secrets
+  const known = secrets.value.passwords
+  if (agents.kind !== 'done') return agents
+  if ('reason' in pods) return failed(pods.reason)
   const obstacle = certificates ?? otherStore(pods.items, settings)
-  if (obstacle !== null) return obstacle
-  const stoppedWith = pods.items.length === 0 && spec.instances > 0 ? await readStoppedSize(scope) : 0
-  if (typeof stoppedWith === 'string') return stoppedWith
-  const size = Math.max(spec.instances, stoppedWith)
+  if (obstacle !== null) return failed(obstacle)
+  const stoppedWith = pods.items.length === 0 && spec.instances > 0 ? await readStoppedSize(scope) : done(0)
+  if (stoppedWith.kind !== 'done') return stoppedWith
+  const size = Math.max(spec.instances, stoppedWith.value)
   const [trouble] = await applyObjects(scope, [
     ...access(manifest, settings, Math.max(size, podCount(pods.items, name))),
     ...services(manifest, settings, pods.items),
   ])
-  if (trouble !== undefined) return trouble
+  if (trouble !== undefined) return failed(trouble)
   const found = await findStatefulSet(scope)
-  if (typeof found === 'string') return found
-  const before = templateOf(found, pods.items)
+  if (found.kind !== 'done') return found
+  const before = templateOf(found.value, pods.items)
   const connections = await keepConnections(scope, { before, pods: pods.items, hasData: store.system !== '', applied })
-  if (typeof connections === 'string') return connections
+  if (connections.kind !== 'done') return connections
   const system = {
-    ...agents,
+    ...agents.value,
     superuser: known.get(settings.super_username) ?? '',
     replication: known.get(settings.replication_username) ?? '',
     pooler: known.get(spec.pooler?.user ?? '') ?? '',
@@ -224,42 +229,56 @@ async function keepFoundation(
   }
   const unrecorded = applied === null ? await recordFirstPasswords(scope, system) : null
   const hindrance = unrecorded ?? (await makeRoomForWal(scope, pods.items, known, report))
-  if (hindrance !== null) return hindrance
+  if (hindrance !== null) return failed(hindrance)
   const { status } = report
-  const image = chooseImage({ manifest, settings, set: found, status, nowMs: scope.clock.wallMs() }, turns)
-  const ofData = withVersionOfData(connections.manifest, store, textAt(status, 'majorVersion'))
-  const set = await keepStatefulSet(withImage({ ...scope, manifest: ofData }, image), found, pods.items, {
+  const image = chooseImage({ manifest, settings, set: found.value, status, nowMs: scope.clock.wallMs() }, turns)
+  const ofData = withVersionOfData(connections.value.manifest, store, textAt(status, 'majorVersion'))
+  const set = await keepStatefulSet(withImage({ ...scope, manifest: ofData }, image), found.value, pods.items, {
     size,
     passwordChanges: applied?.memberChanges ?? 0,
   })
-  if (typeof set === 'string' || 'kind' in set) return set
-  return { store, pods: pods.items, set, image, connections, stoppedWith, known, secrets, system, applied }
+  if (set.kind !== 'done') return set
+  return done({
+    store,
+    pods: pods.items,
+    set: set.value,
+    image,
+    connections: connections.value,
+    stoppedWith: stoppedWith.value,
+    known,
+    secrets: secrets.value,
+    system,
+    applied,
+  })
 }
 
 /**
  * Applies all objects of the cluster, and then takes the next step for its members.
  * @returns when to reconcile again, or why this reconcile has ended early
  */
-async function make(
+async function followManifest(
   given: ReconcileScope,
   report: Report,
   { teams: directory, predecessors, turns }: Pick<Reconciler, 'teams' | 'predecessors' | 'turns'>,
-): Promise<number | null | Wait | string> {
+): Promise<Outcome<AgainMs> | Wait> {
   const { settings } = given
-  if (settings.docker_image === '' && given.manifest.spec.image === null) return NO_IMAGE
+  if (settings.docker_image === '' && given.manifest.spec.image === null) return failed(NO_IMAGE)
   const first = withTime(given, OBJECTS_MS)
-  const store = (await takenName(first)) ?? (await readStore(first))
-  if (typeof store === 'string') return store
+  const taken = await takenName(first)
+  if (taken !== null) return failed(taken)
+  const read = await readStore(first)
+  if (read.kind !== 'done') return read
+  const store = read.value
   const lacking =
     (await whyNoBackupSection(first)) ??
     (await prepareOrigin(given, store, predecessors.ended(`${given.manifest.namespace}/${given.manifest.name}`))) ??
     (await planBootstrapSql(given, store.system !== '', report))
-  if (lacking !== null) return lacking
+  if (lacking !== null) return failed(lacking)
   const { manifest, failures } = await addInfrastructureRoles(withTime(given, OBJECTS_MS))
   const lastVersion = textAt(report.status, 'majorVersion')
   const foundation = await keepFoundation(withTime({ ...given, manifest }, OBJECTS_MS), store, turns, report)
-  if (typeof foundation === 'string' || 'kind' in foundation) return foundation
-  const { set, pods, system, applied, image, connections } = foundation
+  if (foundation.kind !== 'done') return foundation
+  const { set, pods, system, applied, image, connections } = foundation.value
   const scope = withTime(withImage({ ...given, manifest: connections.manifest }, image), RECONCILE_MS)
   // A major upgrade needs the new image in every pod.
   const isLazy = settings.enable_lazy_spilo_upgrade && manifest.spec.version === lastVersion
@@ -271,10 +290,10 @@ async function make(
   )
   // `Writable` is updated first, because the following work may hang on a lost leader, and the full status comes only after it.
   await report.tell((previous, now) => endOfWrites(seen, previous, now))
-  if (await answerSwitchover(scope.api, manifest, seen, scope.budget)) return SOON_MS
-  const againMs = await advance(scope, report, { ...foundation, seen, failures, directory })
+  if (await answerSwitchover(scope.api, manifest, seen, scope.budget)) return done(SOON_MS)
+  const outcome = await advance(scope, report, { ...foundation.value, seen, failures, directory })
   turns.note(manifest.uid, report.status, scope.clock.wallMs())
-  return againMs
+  return outcome
 }
 
 /** The cluster as this reconcile has found it. */
@@ -285,7 +304,7 @@ interface ClusterState extends Foundation {
 }
 
 /** Reconciles what needs running members, writes the status, and takes at most one rollout step. If one part fails, the others still run. */
-async function advance(scope: ReconcileScope, report: Report, state: ClusterState): Promise<number | null | string> {
+async function advance(scope: ReconcileScope, report: Report, state: ClusterState): Promise<Outcome<AgainMs>> {
   const { manifest, clock } = scope
   const { seen } = state
   const members = {
@@ -294,7 +313,7 @@ async function advance(scope: ReconcileScope, report: Report, state: ClusterStat
     isInWindow: isInWindow(manifest.spec.windows, clock.wallMs()),
   }
   const parts = await keepParts(scope, report, state, members)
-  if (parts === 'new password') return 0
+  if (parts === 'new password') return done(0)
   const judged = judgeRestarts(seen.restarts, report.status['restarts'], {
     generation: manifest.generation,
     nowMs: clock.wallMs(),
@@ -332,14 +351,15 @@ async function advance(scope: ReconcileScope, report: Report, state: ClusterStat
     stepEvent(step),
   )
   const isTaken = await takeStep(last, report, state, step, judged)
-  if (!isTaken || failures.length > 0) return RETRY_MS
-  if (textAt(report.status, 'PostgresClusterStatus') !== 'Running') return SOON_MS
+  if (!isTaken || failures.length > 0) return done(RETRY_MS)
+  if (textAt(report.status, 'PostgresClusterStatus') !== 'Running') return done(SOON_MS)
   // Passwords rotate only in a healthy cluster, so that a new one works at once.
   const rotated = await rotatePasswords(last, state.secrets.references)
-  if (rotated) return typeof rotated === 'string' ? rotated : 0
+  if (rotated.kind !== 'done') return rotated
+  if (rotated.value) return done(0)
   // A kubelet can report a pod as ready on a node that is NotReady. No watched object then changes when the node comes to count as lost, or is
   // back. So the operator polls.
-  if (seen.pods.some(({ node }) => isNotReady(node))) return SOON_MS
+  if (seen.pods.some(({ node }) => isNotReady(node))) return done(SOON_MS)
   const times = [
     writesRecheckMs(seen.verdict),
     failoverRecheckMs(report.status, last.clock.wallMs()),
@@ -347,7 +367,7 @@ async function advance(scope: ReconcileScope, report: Report, state: ClusterStat
     state.image.delay?.againMs,
     parts.againMs,
   ].filter((ms) => typeof ms === 'number')
-  return times.length === 0 ? null : Math.min(...times)
+  return done(times.length === 0 ? null : Math.min(...times))
 }
 
 type Members = Observation & { readonly isSynchronous: boolean; readonly isInWindow: boolean }
@@ -388,14 +408,16 @@ async function keepParts(
   // this SQL runs.
   const isDraining = drainStep({ ...members, protects: ofBudgets.protects }).kind === 'switchover'
   const areCurrent = set.revision !== null && seen.pods.every(({ isCurrent }) => isCurrent)
-  const hasNewPassword = isDraining ? false : await applySystemPasswords(scope, seen, applied, state.system, areCurrent)
-  if (hasNewPassword === true) return 'new password'
-  const databases =
-    isDraining || hasNewPassword
-      ? null
-      : ((await keepDatabases(scope, seen, known)) ?? (await runBootstrapSql(scope, seen, known, report)))
+  const passwordChange = isDraining
+    ? done(false)
+    : await applySystemPasswords(scope, seen, applied, state.system, areCurrent)
+  if (passwordChange.kind === 'done' && passwordChange.value) return 'new password'
+  const skipsSql = isDraining || passwordChange.kind === 'failed'
+  const databases = skipsSql
+    ? null
+    : ((await keepDatabases(scope, seen, known)) ?? (await runBootstrapSql(scope, seen, known, report)))
   // Without a leader, `keepTeamRoles` runs no SQL and only says whether the cluster has team roles.
-  const forTeams = isDraining || hasNewPassword ? { leader: null, members: null } : seen
+  const forTeams = skipsSql ? { leader: null, members: null } : seen
   const teams = await keepTeamRoles(withTime(scope, OBJECTS_MS), state.directory, forTeams, known)
   const rest = withTime(scope, OBJECTS_MS)
   const [{ poolers, rollout: poolerRollout, failures: ofPoolers }, optional] = await Promise.all([
@@ -407,15 +429,20 @@ async function keepParts(
   const ofTeams = teams && teams !== 'unknown' && !teams.isSynced ? 2 * TEAMS_VALID_MS : null
   return {
     status: { poolers, poolerRollout, teams, volumeSize: volumes.size },
-    failures: [configured, hasNewPassword, ...volumes.failures, databases, ...ofPoolers, overdue].filter(
-      (one) => typeof one === 'string',
-    ),
-    refusedFields: typeof configured === 'string' ? [] : refusedFields(manifest, configured.problems),
+    failures: [
+      failureOf(configured),
+      failureOf(passwordChange),
+      ...volumes.failures,
+      databases,
+      ...ofPoolers,
+      overdue,
+    ].filter((one) => typeof one === 'string'),
+    refusedFields: configured.kind === 'failed' ? [] : refusedFields(manifest, configured.value.problems),
     failedObjects: [...ofBudgets.failures, ...optional],
     protects: ofBudgets.protects,
     // After a failed password change no pod is replaced, because a pod with an older template would start with a password that the server lacks.
-    hold: typeof hasNewPassword === 'string' ? { kind: 'wait', reason: hasNewPassword } : connections.hold,
-    isSpreading: typeof configured === 'string' || configured.isSpreading,
+    hold: passwordChange.kind === 'failed' ? { kind: 'wait', reason: passwordChange.reason } : connections.hold,
+    isSpreading: configured.kind === 'failed' || configured.value.isSpreading,
     againMs: ofTeams === null ? volumes.againMs : Math.min(ofTeams, volumes.againMs ?? ofTeams),
   }
 }

@@ -6,6 +6,7 @@ import { listAt, mapAt, textAt } from './core/fields.ts'
 import type { Manifest } from './core/manifest/manifest.ts'
 import { AGENT_USER, agentsSecret, labelsOf } from './core/names.ts'
 import { inheritedMetadata } from './core/objects/metadata.ts'
+import { done, failed, type Outcome } from './core/outcome.ts'
 import { isOwn } from './parts/objects.ts'
 import type { ReconcileScope } from './parts/reconcile-scope.ts'
 
@@ -17,24 +18,21 @@ export type SecretData = Readonly<Record<string, string>>
 const LETTERS = 'ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789'
 const LENGTH = 64
 
-/**
- * Reads or creates the passwords of the agents' REST API, for the operator and for routers.
- * @returns the passwords, or a text that says why they are not known
- */
+/** Reads or creates the passwords of the agents' REST API, for the operator and for routers. */
 export async function agentPassword(
   scope: Scope,
   applied: AppliedPasswords | null,
-): Promise<Pick<AppliedPasswords, 'agent' | 'router'> | string> {
+): Promise<Outcome<Pick<AppliedPasswords, 'agent' | 'router'>>> {
   const name = agentsSecret(scope.manifest.name)
   const data = await ensureSecret(scope, name, () => ({
     username: AGENT_USER,
     password: applied?.agent || newPassword(),
     'router-password': applied?.router || newPassword(),
   }))
-  if (typeof data === 'string') return data
+  if (typeof data === 'string') return failed(data)
   return data['password']
-    ? { agent: data['password'], router: data['router-password'] ?? '' }
-    : `Secret ${name} has no password`
+    ? done({ agent: data['password'], router: data['router-password'] ?? '' })
+    : failed(`Secret ${name} has no password`)
 }
 
 /**

@@ -1,6 +1,7 @@
 import { type JsonObject, parseJson } from '../cluster/text/json.ts'
 import { type Reference, troubleOf } from './api.ts'
 import { mapAt, textAt } from './core/fields.ts'
+import { done, failed, type Outcome } from './core/outcome.ts'
 import type { ReconcileScope } from './parts/reconcile-scope.ts'
 
 /** The agents keep these DCS keys in the object `NAME-config`, which the operator can read while none of them runs. */
@@ -12,24 +13,23 @@ export interface Store {
   readonly configuration: JsonObject
 }
 
-/** @returns the keys, or a text that says why they are not known */
 export async function readStore({
   api,
   manifest,
   settings,
   budget,
-}: Pick<ReconcileScope, 'api' | 'manifest' | 'settings' | 'budget'>): Promise<Store | string> {
+}: Pick<ReconcileScope, 'api' | 'manifest' | 'settings' | 'budget'>): Promise<Outcome<Store>> {
   const kind = settings.kubernetes_use_configmaps ? 'ConfigMap' : 'Endpoints'
   const reference = { apiVersion: 'v1', kind, namespace: manifest.namespace, name: `${manifest.name}-config` }
   const found = await api.get(reference, budget)
-  if ('reason' in found) return troubleOf(reference, found)
+  if ('reason' in found) return failed(troubleOf(reference, found))
   const metadata = found.kind === 'done' ? mapAt(found.object, 'metadata') : {}
-  return {
+  return done({
     reference,
     resourceVersion: textAt(metadata, 'resourceVersion'),
     system: textAt(metadata, 'annotations', 'initialize'),
     configuration: mapAt(parseJson(textAt(metadata, 'annotations', 'config'))),
-  }
+  })
 }
 
 /**

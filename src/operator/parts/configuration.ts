@@ -5,6 +5,7 @@ import { troubleOf } from '../api.ts'
 import { listAt, mapAt, textAt } from '../core/fields.ts'
 import { podsService } from '../core/names.ts'
 import { dynamicConfiguration } from '../core/objects/pod-environment.ts'
+import { done, failed, type Outcome } from '../core/outcome.ts'
 import { configurationPatch, type ManagedPaths, managedPaths } from '../core/steps/configuration-patch.ts'
 import { zonesPatch } from '../core/steps/site-zones.ts'
 import type { Observation } from '../observation.ts'
@@ -34,17 +35,17 @@ export interface Configured {
   readonly problems: readonly MemberProblem[]
 }
 
-/** Makes the dynamic configuration follow the manifest. @returns what went wrong, as text */
+/** Makes the dynamic configuration follow the manifest. */
 export async function configure(
   { api, clock, log, manifest, settings, budget }: Omit<ReconcileScope, 'recent'>,
   { agent, configuration, problems, pods }: Pick<Observation, 'agent' | 'configuration' | 'problems' | 'pods'>,
-): Promise<Configured | string> {
-  if (!agent || !configuration) return { isSpreading: agent !== null, problems: [] }
-  if (manifest.spec.standby && takesWrites(configuration)) return NO_DEMOTION
+): Promise<Outcome<Configured>> {
+  if (!agent || !configuration) return done({ isSpreading: agent !== null, problems: [] })
+  if (manifest.spec.standby && takesWrites(configuration)) return failed(NO_DEMOTION)
   const { namespace, name } = manifest
   const reference = { apiVersion: 'v1', kind: 'Service', namespace, name: podsService(name) }
   const found = await api.get(reference, budget)
-  if (found.kind !== 'done') return troubleOf(reference, found)
+  if (found.kind !== 'done') return failed(troubleOf(reference, found))
   const notes = mapAt(found.object, 'metadata', 'annotations')
   const managed = listAt(parseJson(textAt(notes, MANAGED))).filter((path) => typeof path === 'string')
   const note = async (paths: ManagedPaths, more: JsonObject = {}): Promise<string | null> => {
@@ -61,11 +62,11 @@ export async function configure(
       [CHANGED]: String(clock.wallMs()),
       [EARLIER]: JSON.stringify([...new Set(problems.map(({ text }) => text))]),
     })
-    if (trouble !== null) return trouble
+    if (trouble !== null) return failed(trouble)
     log.info(`${namespace}/${name}: the configuration changes: ${Object.keys(patch).join(', ')}`)
     return agent.configure(patch, { signal: budget.signal }).then(
-      () => ({ isSpreading: true, problems: [] }),
-      (error: unknown) => `configuration: ${errorText(error)}`,
+      () => done({ isSpreading: true, problems: [] }),
+      (error: unknown) => failed(`configuration: ${errorText(error)}`),
     )
   }
   const zones = zonesPatch(configuration, wanted, pods)
@@ -80,7 +81,8 @@ export async function configure(
   const cycleMs = 1000 * (typeof loopWait === 'number' ? loopWait : LOOP_WAIT_S)
   const isSpreading = Math.abs(clock.wallMs() - changedMs) < cycleMs + PUBLISH_MS
   const earlier = isSpreading ? listAt(parseJson(textAt(notes, EARLIER))) : []
-  return trouble ?? { isSpreading, problems: problems.filter(({ text }) => !earlier.includes(text)) }
+  if (trouble !== null) return failed(trouble)
+  return done({ isSpreading, problems: problems.filter(({ text }) => !earlier.includes(text)) })
 }
 
 /** Tells whether this is the configuration of a primary cluster, not of a standby cluster. It is false for a new cluster, which has none yet. */

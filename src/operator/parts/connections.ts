@@ -6,6 +6,7 @@ import { textAt } from '../core/fields.ts'
 import type { Manifest } from '../core/manifest/manifest.ts'
 import { restSecret } from '../core/names.ts'
 import { changesCertificate, hasRestTls, poolerVerifies, withConnections } from '../core/objects/connections.ts'
+import { done, failed, type Outcome } from '../core/outcome.ts'
 import { waitForEnd } from '../core/steps/pooler-rollout.ts'
 import type { Wait } from '../core/steps/rollout.ts'
 import { secretReference } from '../secrets.ts'
@@ -23,10 +24,7 @@ export interface Connections {
   readonly hold: Wait | null
 }
 
-/**
- * Decides how the cluster's connections are secured, and provides the REST certificate. `before` is the current template, or a pod.
- * @returns the decision, or a text that says what went wrong
- */
+/** Decides how the cluster's connections are secured, and provides the REST certificate. `before` is the current template, or a pod. */
 export async function keepConnections(
   scope: ReconcileScope,
   facts: {
@@ -35,11 +33,11 @@ export async function keepConnections(
     readonly hasData: boolean
     readonly applied: AppliedPasswords | null
   },
-): Promise<Connections | string> {
+): Promise<Outcome<Connections>> {
   const { before, pods, hasData, applied } = facts
   const reference = secretReference(scope.manifest, restSecret(scope.manifest.name))
   const earlier = !before && hasData ? await scope.api.get(reference, scope.budget) : null
-  if (earlier && 'reason' in earlier) return troubleOf(reference, earlier)
+  if (earlier && 'reason' in earlier) return failed(troubleOf(reference, earlier))
   const hadRestTls = earlier && earlier.kind === 'done'
   const manifest = withConnections(scope.manifest, scope.settings, { before, pods, hadRestTls })
   const isInUse = manifest.spec.pod.secureConnections === true || pods.some(hasRestTls)
@@ -53,7 +51,7 @@ export async function keepConnections(
   // During a change of the router password, poolers keep plain HTTP until all members have TLS. Otherwise there would be a deadlock: a pooler that
   // expects TLS gets ready only when the leader has TLS, and the leader's update waits for that pooler.
   const ofPoolers = isRotating && !pods.every(hasRestTls) ? withPlainRest(manifest) : manifest
-  return trouble ?? { manifest, ofPoolers, hasRestTls: isInUse, hold }
+  return trouble !== null ? failed(trouble) : done({ manifest, ofPoolers, hasRestTls: isInUse, hold })
 }
 
 function withPlainRest({ spec, ...rest }: Manifest): Manifest {

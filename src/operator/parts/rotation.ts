@@ -1,5 +1,6 @@
 import type { Reference } from '../api.ts'
 import { rotationOf, rotationWay } from '../core/databases/rotation.ts'
+import { done, failed, type Outcome } from '../core/outcome.ts'
 import { newPassword, secretData } from '../secrets.ts'
 import type { ReconcileScope } from './reconcile-scope.ts'
 import { updateUserSecret } from './user-secrets.ts'
@@ -7,15 +8,15 @@ import { updateUserSecret } from './user-secrets.ts'
 /**
  * Writes new passwords into the Secrets that are due. The next reconcile gives them to the server.
  * @param secrets by user name
- * @returns whether a password has changed, or a text that says what went wrong
+ * @returns whether a password has changed
  */
 export async function rotatePasswords(
   scope: Omit<ReconcileScope, 'recent'>,
   secrets: ReadonlyMap<string, Reference>,
-): Promise<boolean | string> {
+): Promise<Outcome<boolean>> {
   const { api, clock, log, manifest, settings, budget } = scope
   const { spec } = manifest
-  if (spec.standby || spec.instances === 0 || !settings.enable_database_access) return false
+  if (spec.standby || spec.instances === 0 || !settings.enable_database_access) return done(false)
   for (const [user, reference] of secrets) {
     const way = rotationWay(user, spec, settings)
     if (way === 'never') continue
@@ -32,10 +33,10 @@ export async function rotatePasswords(
         ...(change.username ? { password: newPassword() } : {}),
       },
     )
-    if (trouble !== null) return trouble
+    if (trouble !== null) return failed(trouble)
     if (!change.username) continue
     log.info(`${manifest.namespace}/${manifest.name}: the Secret of ${user} has a new password`)
-    return true
+    return done(true)
   }
-  return false
+  return done(false)
 }

@@ -9,6 +9,7 @@ import { withNewestDefaults } from '../core/objects/defaults.ts'
 import { withInheritance } from '../core/objects/metadata.ts'
 import { applianceConfiguration } from '../core/objects/pod-environment.ts'
 import { statefulSet } from '../core/objects/stateful-set.ts'
+import { done, failed, type Outcome } from '../core/outcome.ts'
 import { IMAGE_REVISIONS, sameButForImages, withoutImages } from '../core/steps/lazy-image.ts'
 import type { Wait } from '../core/steps/rollout.ts'
 import { type Claim, whyWalVolumeStays, withSizesInForce } from '../core/storage/claims.ts'
@@ -48,13 +49,13 @@ const UNCHECKED = 'operator.matriarch/unchecked'
 
 const UNPROCESSABLE = 422
 
-/** @returns the StatefulSet, `null` if there is none, or a text that says what went wrong */
-export async function findStatefulSet(scope: Scope): Promise<JsonObject | null | string> {
+/** @returns the StatefulSet, or `null` if there is none */
+export async function findStatefulSet(scope: Scope): Promise<Outcome<JsonObject | null>> {
   const reference = statefulSetOf(scope.manifest)
   const existing = await scope.api.get(reference, scope.budget)
-  if ('reason' in existing) return troubleOf(reference, existing)
-  if (existing.kind !== 'done') return null
-  return isOwn(scope, existing.object) ? existing.object : foreign(scope, reference)
+  if ('reason' in existing) return failed(troubleOf(reference, existing))
+  if (existing.kind !== 'done') return done(null)
+  return isOwn(scope, existing.object) ? done(existing.object) : failed(foreign(scope, reference))
 }
 
 /** If the StatefulSet is gone, one of its pods stands in for its template. */
@@ -66,21 +67,21 @@ export function templateOf(set: JsonObject | null, pods: readonly JsonObject[]):
  * Gives the StatefulSet the manifest's template, and leaves its number of pods as it is. A new StatefulSet gets `size` pods, unless more
  * exist.
  * @param before the result of `findStatefulSet`
- * @returns its state, the wait for a trial pod, or a text that says what went wrong
+ * @returns its state, or the wait for a trial pod
  */
 export async function keepStatefulSet(
   scope: Scope,
   before: JsonObject | null,
   pods: readonly JsonObject[],
   { size, passwordChanges }: { readonly size: number; readonly passwordChanges: number },
-): Promise<StatefulSetState | Wait | string> {
+): Promise<Outcome<StatefulSetState> | Wait> {
   const { api, log, settings, budget } = scope
   const claims = await readClaims(scope)
-  if (typeof claims === 'string') return claims
+  if (typeof claims === 'string') return failed(claims)
   const manifest = { ...scope.manifest, spec: withSizesInForce(scope.manifest.spec, claims) }
   const reference = statefulSetOf(manifest)
   const replicas = before ? replicasOf(before) : Math.max(size, podCount(pods, manifest.name))
-  if (before && textAt(before, 'metadata', 'deletionTimestamp') !== '') return { replicas, revision: null }
+  if (before && textAt(before, 'metadata', 'deletionTimestamp') !== '') return done({ replicas, revision: null })
   const template = templateOf(before, pods)
   const made = statefulSet(manifest, settings, {
     replicas,
@@ -95,15 +96,18 @@ export async function keepStatefulSet(
   const olderImages = sameButForImages(before, digest, pods)
   const folder = manifest.spec.volume.subPath ?? ''
   if (template && dataFolder(template) !== folder)
-    return `spec.volume.subPath is "${folder}": expected "${dataFolder(template)}", where the data of the members are`
+    return failed(
+      `spec.volume.subPath is "${folder}": expected "${dataFolder(template)}", where the data of the members are`,
+    )
   const inUse = whyWalVolumeStays(manifest.spec, claims)
-  if (inUse !== null) return inUse
+  if (inUse !== null) return failed(inUse)
   const isChange = before !== null && !hasTemplate(before, digest, imagesOf(bare))
   const finding =
     isChange && Math.min(replicas, manifest.spec.instances) > 0
       ? await checkChange(scope, before, bare, pods, claims)
       : await checkRoutinely(scope, bare)
-  if (finding.obstacle !== null) return finding.obstacle
+  if (finding.obstacle !== null)
+    return typeof finding.obstacle === 'string' ? failed(finding.obstacle) : finding.obstacle
   const unchecked = isChange ? finding.unchecked.join('; ') : textAt(before, 'metadata', 'annotations', UNCHECKED)
   const annotations = {
     [IMAGE_REVISIONS]: JSON.stringify({ digest, images: imagesOf(bare), revisions: olderImages }),
@@ -115,18 +119,18 @@ export async function keepStatefulSet(
   if (applied.kind === 'refused' && applied.status === UNPROCESSABLE && before) {
     // Either an immutable field has changed, or the template is invalid. A dry run tells which, and for an invalid one the old object stays.
     const rehearsal = await api.rehearse(wanted, budget)
-    if (rehearsal.kind !== 'done') return troubleOf(reference, rehearsal)
+    if (rehearsal.kind !== 'done') return failed(troubleOf(reference, rehearsal))
     log.info(`StatefulSet ${manifest.name} is recreated, its pods stay: ${applied.reason}`)
     const deleted = await api.delete(reference, budget, { orphan: true })
-    return 'reason' in deleted ? troubleOf(reference, deleted) : { replicas, revision: null }
+    return 'reason' in deleted ? failed(troubleOf(reference, deleted)) : done({ replicas, revision: null })
   }
-  if (applied.kind !== 'done') return troubleOf(reference, applied)
+  if (applied.kind !== 'done') return failed(troubleOf(reference, applied))
   await endTrials(scope)
   const { object } = applied
   const stalled = isObserved(object) ? await helpStalledSet(scope, object, pods) : null
-  if (stalled !== null) return stalled
+  if (stalled !== null) return failed(stalled)
   const revision = isObserved(object) ? textAt(object, 'status', 'updateRevision') : null
-  return { replicas, revision, olderImages, wanted, unchecked }
+  return done({ replicas, revision, olderImages, wanted, unchecked })
 }
 
 function imagesOf(set: JsonObject): string {

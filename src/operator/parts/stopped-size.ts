@@ -1,6 +1,7 @@
 import { type Reference, troubleOf } from '../api.ts'
 import { textAt } from '../core/fields.ts'
 import { podsService } from '../core/names.ts'
+import { done, failed, type Outcome } from '../core/outcome.ts'
 import type { ScopeByName } from './reconcile-scope.ts'
 
 /** This annotation is on a Service that lives as long as the cluster, because the StatefulSet may be recreated. */
@@ -14,13 +15,13 @@ export async function noteStoppedSize({ api, manifest, budget }: ScopeByName, po
   return outcome.kind === 'done' ? null : troubleOf(service, outcome)
 }
 
-/** @returns the number of pods, 0 if the cluster was never stopped, or a text that says why it is not known */
-export async function readStoppedSize({ api, manifest, budget }: ScopeByName): Promise<number | string> {
+/** @returns the number of pods, or 0 if the cluster was never stopped */
+export async function readStoppedSize({ api, manifest, budget }: ScopeByName): Promise<Outcome<number>> {
   const service = serviceOf(manifest)
   const found = await api.get(service, budget)
-  if ('reason' in found) return troubleOf(service, found)
+  if ('reason' in found) return failed(troubleOf(service, found))
   const noted = found.kind === 'done' ? textAt(found.object, 'metadata', 'annotations', STOPPED_WITH) : ''
-  return COUNT.test(noted) ? Number(noted) : 0
+  return done(COUNT.test(noted) ? Number(noted) : 0)
 }
 
 function serviceOf({ namespace, name }: ScopeByName['manifest']): Reference {

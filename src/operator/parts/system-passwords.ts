@@ -9,6 +9,7 @@ import {
   type SystemPasswords,
 } from '../core/databases/applied-passwords.ts'
 import { appliedSecret, EXPORTER_USER, secretOf } from '../core/names.ts'
+import { done, failed, type Outcome } from '../core/outcome.ts'
 import { setPassword } from '../databases.ts'
 import type { Observation } from '../observation.ts'
 import { readData } from '../origin/variables.ts'
@@ -41,7 +42,7 @@ export async function recordFirstPasswords(scope: ReconcileScope, wanted: System
 
 /**
  * Applies an edited Secret of a system user: first to the server, then to the Secret `NAME.applied`, whose counters replace the pods.
- * @returns whether `NAME.applied` has changed, or a text that says what went wrong
+ * @returns whether `NAME.applied` has changed
  */
 export async function applySystemPasswords(
   scope: ReconcileScope,
@@ -49,16 +50,16 @@ export async function applySystemPasswords(
   before: AppliedPasswords | null,
   wanted: SystemPasswords,
   areMembersCurrent: boolean,
-): Promise<boolean | string> {
+): Promise<Outcome<boolean>> {
   const { manifest, settings, recent, log } = scope
   const after = appliedAfter(before, wanted, areMembersCurrent)
   const changes = after.memberChanges + after.poolerChanges
   const isChange = before !== null && changes > before.memberChanges + before.poolerChanges
   // A change is refused during a pause, because no pod is replaced then, and the replicas would be left with the old password.
-  if (isChange && isPaused) return 'a Secret of a system user has changed: resume the cluster to apply it'
+  if (isChange && isPaused) return failed('a Secret of a system user has changed: resume the cluster to apply it')
   // A standby cluster gets its roles from its source.
   if (changes > 0 && !manifest.spec.standby && settings.enable_database_access) {
-    if (!leader || !members?.some(({ isLeader, isHealthy }) => isLeader && isHealthy)) return false
+    if (!leader || !members?.some(({ isLeader, isHealthy }) => isLeader && isHealthy)) return done(false)
     const candidates = [wanted.superuser, before?.superuser ?? '', before?.previousSuperuser ?? '']
     const failure = await recent.unlessDone(`${manifest.uid} system passwords`, [wanted, leader.uid], () =>
       withLeader(scope, leader, new Map(), (access) =>
@@ -69,14 +70,15 @@ export async function applySystemPasswords(
           `the system passwords, such as in Secret ${secretOf(manifest, settings.super_username, settings)}, cannot be set: ${errorText(error)}`,
       ),
     )
-    if (failure !== null) return failure
+    if (failure !== null) return failed(failure)
   }
   const name = appliedSecret(manifest.name)
   const data = printApplied(after)
   const stored = await ensureSecret(scope, name, () => data)
-  if (typeof stored === 'string') return stored
+  if (typeof stored === 'string') return failed(stored)
   if (isChange) log.info(`${manifest.namespace}/${manifest.name}: a system password has changed; its pods are replaced`)
-  return (isDeepStrictEqual(parseApplied(stored), after) ? null : await updateSecret(scope, name, data)) ?? isChange
+  const trouble = isDeepStrictEqual(parseApplied(stored), after) ? null : await updateSecret(scope, name, data)
+  return trouble === null ? done(isChange) : failed(trouble)
 }
 
 async function setAll(client: Client, { manifest, settings }: ReconcileScope, wanted: SystemPasswords): Promise<void> {

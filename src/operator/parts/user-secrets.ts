@@ -11,6 +11,7 @@ import { connectionChange, USER_ANNOTATION, withoutConnection } from '../core/da
 import { newPasswordEvent } from '../core/events.ts'
 import { mapAt, textAt } from '../core/fields.ts'
 import { EXPORTER_USER, labelsOf, secretNamespaceOf, secretOf } from '../core/names.ts'
+import { done, failed, type Outcome } from '../core/outcome.ts'
 import { foreignSecretLabels, inherit, newPassword, type SecretData, secretData, secretReference } from '../secrets.ts'
 import { isOwn } from './objects.ts'
 import type { ReconcileScope } from './reconcile-scope.ts'
@@ -32,13 +33,12 @@ export interface UserSecrets {
 /**
  * Each user who can log in has a Secret. A Secret that already exists under the default name is used, so that a cluster can be created with known
  * passwords. A deleted Secret of a system user is restored, and its password is never invented for existing data.
- * @returns the Secrets, or a text that says why the passwords are not known
  */
 export async function keepUserSecrets(
   scope: Scope,
   { applied, hasData }: { readonly applied: AppliedPasswords | null; readonly hasData: boolean },
   report: Pick<Report, 'note'>,
-): Promise<UserSecrets | string> {
+): Promise<Outcome<UserSecrets>> {
   const { manifest, settings } = scope
   const earlier = new Map([
     [manifest.spec.pooler?.user, applied?.pooler],
@@ -65,20 +65,20 @@ export async function keepUserSecrets(
       return { username: user, password: invented }
     }
     const found = await findOrCreate(scope, { user, usual, make, mayHaveMoved: !system.includes(user) })
-    if (typeof found === 'string') return found
+    if (typeof found === 'string') return failed(found)
     const { reference, secret } = found
     const { username = '', password } = secretData(secret)
-    if (!password) return `Secret ${reference.name} has no password`
+    if (!password) return failed(`Secret ${reference.name} has no password`)
     const trouble =
       namespace === manifest.namespace && isOwn(scope, secret) ? await inherit(scope, reference, secret) : null
-    if (trouble !== null) return trouble
+    if (trouble !== null) return failed(trouble)
     if (hasData && password === invented) await report.note(newPasswordEvent(user, reference.name), scope.budget)
     const unwritten = await updateUserSecret(scope, user, { reference, secret })
     failures.push(...[found.failure, unwritten].filter((one) => typeof one === 'string'))
     passwords.set(loginOf(scope, user, username), password)
     references.set(user, reference)
   }
-  return { passwords, references, failures }
+  return done({ passwords, references, failures })
 }
 
 function loginOf({ settings }: Pick<Scope, 'settings'>, user: string, username = ''): string {
