@@ -19,8 +19,9 @@ import { serviceState } from './systemd.ts'
 
 /** The interval at which the witness checks whether its Raft node has failed. */
 const LOOK_MS = 1000
-const WAITING_MS = 5000
-const TELL_AGAIN_MS = 60_000
+/** A witness that still waits for its Raft group logs the reason after this time, and then at each interval. */
+const FIRST_NOTICE_MS = 5000
+const NOTICE_INTERVAL_MS = 60_000
 
 /**
  * Runs a Raft voter without a PostgreSQL server, as in a third site (spec dcs.md 3.8), and returns the exit code. Its configuration needs
@@ -93,7 +94,10 @@ async function watch(node: RaftNode, log: { info(text: string): void }, signal: 
   for (let waitedMs = 0; !signal.aborted; waitedMs += LOOK_MS) {
     if (node.failure !== null) return 1
     const { arrival } = node
-    if (arrival.kind !== 'arrived' && (waitedMs === WAITING_MS || (waitedMs > 0 && waitedMs % TELL_AGAIN_MS === 0)))
+    if (
+      arrival.kind !== 'arrived' &&
+      (waitedMs === FIRST_NOTICE_MS || (waitedMs > 0 && waitedMs % NOTICE_INTERVAL_MS === 0))
+    )
       log.info(`The Raft group is not available yet: ${arrival.reason}`)
     await systemClock.sleep(LOOK_MS, signal)
   }

@@ -20,23 +20,23 @@ export function isDataDiskFull({ disks }: MemberReport): boolean {
 }
 
 export function diskProblems({ disks, problems }: Pick<MemberReport, 'disks' | 'problems'>): readonly Found[] {
-  const told = (code: ProblemCode): string | undefined => problems.find((one) => one.code === code)?.text
+  const publishedText = (code: ProblemCode): string | undefined => problems.find((one) => one.code === code)?.text
   return disks.flatMap((disk): Found[] => {
     const { of, freeBytes, totalBytes, fullInMs, retained } = disk
     const text = spaceText(disk)
     if (retained) {
       // The first sentence of the agent's `wal_retained` text is dropped, because this problem already names what retains the WAL.
-      const advice = told('wal_retained')?.replace(/^.*?\. /, '') ?? 'Never delete files in pg_wal'
+      const advice = publishedText('wal_retained')?.replace(/^.*?\. /, '') ?? 'Never delete files in pg_wal'
       return [
         {
           code: RETAINED_BY[retained.by] ?? 'retained_wal',
-          severity: told('disk_full') ? 'error' : 'warning',
+          severity: publishedText('disk_full') ? 'error' : 'warning',
           text: `${text}: ${retained.by} retains ${bytesText(retained.bytes)} of WAL`,
           ways: [way('repair', `${advice}.`)],
         },
       ]
     }
-    if (told('disk_full') !== undefined) return []
+    if (publishedText('disk_full') !== undefined) return []
     if (freeBytes >= totalBytes * NEARLY_FULL && (fullInMs === null || fullInMs >= SOON_MS)) return []
     const todo =
       of === 'raft'
@@ -49,7 +49,7 @@ export function diskProblems({ disks, problems }: Pick<MemberReport, 'disks' | '
 }
 
 function spaceText({ of, freeBytes, totalBytes, fullInMs, retained }: DiskReport): string {
-  const isTold = fullInMs !== null && (fullInMs < SOON_MS || retained !== undefined)
-  const soon = isTold ? `, and is full in ${spanText(fullInMs)} at this rate` : ''
+  const showsForecast = fullInMs !== null && (fullInMs < SOON_MS || retained !== undefined)
+  const soon = showsForecast ? `, and is full in ${spanText(fullInMs)} at this rate` : ''
   return `the disk of ${NAMES[of] ?? 'its data'} has ${bytesText(freeBytes)} free of ${bytesText(totalBytes)}${soon}`
 }
