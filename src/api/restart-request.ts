@@ -2,6 +2,7 @@ import { checkSchedule } from '../cluster/settings/schedule.ts'
 import type { Json, JsonObject } from '../cluster/text/json.ts'
 import { printTimestamp } from '../cluster/text/timestamp.ts'
 import { parseBool, parseInteger, textForm } from '../cluster/text/values.ts'
+import { parseVersionLimit } from '../cluster/text/version-limit.ts'
 import type { RestartRequest } from '../ports/control.ts'
 
 export type RestartCheck =
@@ -53,8 +54,10 @@ function readFilter(key: string, value: Json, nowWallMs: number): Filter {
         ? { kind: 'read', request: { role: value }, shown: value }
         : refused('PostgreSQL role should be either primary, standby_leader, or replica')
     case 'postgres_version': {
-      const wrong = versionMistake(value)
-      return wrong ? refused(wrong) : { kind: 'read', request: { postgresVersion: textForm(value) }, shown: value }
+      const limit = parseVersionLimit(value)
+      return limit.kind === 'refused'
+        ? refused(limit.text)
+        : { kind: 'read', request: { postgresVersion: textForm(value) }, shown: value }
     }
     case 'timeout': {
       const seconds = parseInteger(value, 's')
@@ -69,15 +72,6 @@ function readFilter(key: string, value: Json, nowWallMs: number): Filter {
     default:
       return refused(`Unknown filter for the scheduled restart: ${key}`)
   }
-}
-
-function versionMistake(value: Json): string | null {
-  const text = textForm(value)
-  const parts = text.split('.')
-  if (typeof value !== 'string' || !parts.every((part) => /^\d{1,4}$/.test(part)))
-    return `Invalid PostgreSQL version: ${text}`
-  const known = parts.length === 3 || (parts.length === 2 && Number(parts[0]) >= 10)
-  return known ? null : `Invalid PostgreSQL version format: X.Y or X.Y.Z is accepted: ${text}`
 }
 
 function refused(text: string): RestartRefusal {

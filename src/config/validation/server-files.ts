@@ -49,27 +49,52 @@ export const binDir: Check = async (value, context) => {
 
 /** Checks that PostgreSQL can start on the data directory, or that the directory is empty or absent. */
 export const dataDir: Check = async (value, context) => {
-  const { world } = context
   if (typeof value !== 'string') return [issue(value, 'is not a string', 'type')]
-  if (value === '') return wrong(value, 'is an empty string')
-  const kind = await world.kind(value)
-  if (kind === 'missing') return []
-  if (kind !== 'directory') return wrong(value, 'is not a directory')
-  const entries = (await world.entries(value)).filter((name) => !name.startsWith('.') && name !== 'lost+found')
-  if (entries.length === 0 && (await world.kind(join(value, 'global/pg_control'))) === 'missing') return []
-  const version = (await world.read(join(value, 'PG_VERSION')))?.trim()
-  if (version === undefined) return wrong(value, "doesn't look like a valid data directory")
-  const refusal = tooOld('it', version)
-  if (refusal !== null) return wrong(value, refusal)
-  if ((await world.kind(join(value, 'pg_wal'))) !== 'directory')
-    return wrong(value, `data dir for the cluster is not empty, but doesn't contain "pg_wal" directory`)
-  const program = await programVersion(context)
-  return program === null || program === version
-    ? []
-    : wrong(
-        value,
-        `data_dir directory postgresql version (${version}) doesn't match with 'postgres --version' output (${program})`,
-      )
+  const complaint = value === '' ? 'is an empty string' : complaintAbout(await contentAt(value, context))
+  return complaint === null ? [] : wrong(value, complaint)
+}
+
+/** What the agent would find at `data_dir`. */
+type Content =
+  | { readonly kind: 'nothing' | 'no directory' | 'other files' }
+  | { readonly kind: 'cluster'; readonly major: string; readonly installed: string | null; readonly hasWal: boolean }
+
+async function contentAt(path: string, context: Context): Promise<Content> {
+  const { world } = context
+  const kind = await world.kind(path)
+  if (kind !== 'directory') return { kind: kind === 'missing' ? 'nothing' : 'no directory' }
+  const major = (await world.read(join(path, 'PG_VERSION')))?.trim()
+  if (major !== undefined) {
+    const [installed, wal] = await Promise.all([programVersion(context), world.kind(join(path, 'pg_wal'))])
+    return { kind: 'cluster', major, installed, hasWal: wal === 'directory' }
+  }
+  // A new file system has `lost+found`, and may have hidden files.
+  const isUsed = (await world.entries(path)).some((name) => name !== 'lost+found' && !name.startsWith('.'))
+  return { kind: isUsed ? 'other files' : 'nothing' }
+}
+
+/** Deployment scripts match these texts. */
+function complaintAbout(content: Content): string | null {
+  switch (content.kind) {
+    case 'nothing':
+      return null
+    case 'no directory':
+      return 'is not a directory'
+    case 'other files':
+      return "doesn't look like a valid data directory"
+    case 'cluster': {
+      const { major, installed, hasWal } = content
+      // The age comes first, because it explains the other two. The check of `bin_dir` reports a missing program.
+      const obstacles = [
+        tooOld('it', major),
+        hasWal ? null : `data dir for the cluster is not empty, but doesn't contain "pg_wal" directory`,
+        (installed ?? major) === major
+          ? null
+          : `data_dir directory postgresql version (${major}) doesn't match with 'postgres --version' output (${installed})`,
+      ]
+      return obstacles.find((text) => text !== null) ?? null
+    }
+  }
 }
 
 /** Returns the major version as `PG_VERSION` spells it, or `null` if the program cannot be run. */

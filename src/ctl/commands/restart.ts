@@ -1,6 +1,7 @@
 import type { JsonObject } from '../../cluster/text/json.ts'
 import { printTimestamp, type Timestamp } from '../../cluster/text/timestamp.ts'
 import { parseInteger } from '../../cluster/text/values.ts'
+import { parseVersionLimit } from '../../cluster/text/version-limit.ts'
 import { defineCommand } from '../cli/command.ts'
 import { choice, flag, integer, optional, text, variadic, withDefault } from '../cli/options.ts'
 import { clusterName, readSnapshot } from '../dcs/reading.ts'
@@ -9,7 +10,6 @@ import { CtlError, UsageError } from '../errors.ts'
 import { callMember, isAnswer, QUICK_MS, reportFailure } from '../members/calls.ts'
 import { ROLE_FILTERS } from '../members/roles.ts'
 import { nameList, selectMembers } from '../members/selection.ts'
-import { checkVersionText } from '../members/server-version.ts'
 import { inRestartOrder } from '../restart/restart-order.ts'
 import { restartInTurn } from '../restart/rolling-restart.ts'
 import { rollingUpdate } from '../restart/rolling-update.ts'
@@ -119,7 +119,9 @@ async function versionCondition(
   const question = 'Restart if the PostgreSQL version is less than provided (e.g. 9.5.2) '
   const version = pgVersion ?? (force ? '' : await askText(session.terminal, question, ''))
   if (version === '') return {}
-  checkVersionText(version)
+  // Each member decides for itself whether it accepts blanks around the numbers.
+  const limit = parseVersionLimit(version.trim().replace(/\s*\.\s*/g, '.'))
+  if (limit.kind === 'refused') throw new CtlError(limit.text)
   return { postgres_version: version }
 }
 

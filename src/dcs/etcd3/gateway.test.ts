@@ -301,7 +301,7 @@ test('3.2 startup keeps waiting if the etcd version is unsupported, but fails if
   const made = makeStore({ section: { hosts: etcd.hosts }, timing: TIMING })
   opened.push(made.store)
   assert.equal((await startUntilLogged(made, /waiting on etcd/)).kind, 'stopped')
-  assert.ok(made.log.has('Detected Etcd version 2.3.8 is lower than 3.0.4'))
+  assert.ok(made.log.has('etcd3 needs etcd 3.0.4 or later, but this server has 2.3.8'))
   const proxied = makeStore({ section: { proxy: etcd.urls[0] ?? '' }, timing: TIMING })
   opened.push(proxied.store)
   assert.equal((await proxied.store.start(budget(PATIENT_MS).signal)).kind, 'fatal')

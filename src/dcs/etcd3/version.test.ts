@@ -18,7 +18,7 @@ test('3.2 the version of the etcd cluster decides the path of the API and the av
 test('3.2 a server older than 3.0.4 or a cluster older than 3.0 is not supported, and the text says so', () => {
   assert.deepEqual(readVersion('{"etcdserver":"3.0.3","etcdcluster":"3.0.0"}'), {
     kind: 'unsupported',
-    text: 'Detected Etcd version 3.0.3 is lower than 3.0.4',
+    text: 'etcd3 needs etcd 3.0.4 or later, but this server has 3.0.3 and its cluster 3.0.0',
   })
   assert.equal(dialect('3.1.0', '2.3.0'), 'unsupported')
   assert.equal(dialect('2.3.8', '2.3.0'), 'unsupported')

@@ -12,25 +12,27 @@ export type VersionOutcome =
   | { readonly kind: 'unsupported'; readonly text: string }
   | { readonly kind: 'unreadable' }
 
+const OLDEST_SERVER = [3, 0, 4]
+
+/** Each release of etcd that changed its JSON gateway, oldest first. */
+const DIALECTS: readonly { readonly since: readonly number[]; readonly dialect: Dialect }[] = [
+  { since: [3, 0], dialect: { apiPrefix: '/v3alpha', watches: false, authenticates: false } },
+  { since: [3, 1], dialect: { apiPrefix: '/v3alpha', watches: true, authenticates: false } },
+  { since: [3, 3], dialect: { apiPrefix: '/v3beta', watches: true, authenticates: true } },
+  { since: [3, 4], dialect: { apiPrefix: '/v3', watches: true, authenticates: true } },
+]
+
 /** @param body of `GET /version`: `{"etcdserver":"3.4.23","etcdcluster":"3.4.0"}` */
 export function readVersion(body: string): VersionOutcome {
-  const document = parseJson(body)
-  if (!isObject(document)) return { kind: 'unreadable' }
-  const server = parts(document['etcdserver'])
+  const answer = parseJson(body)
+  const [server, agreed] = isObject(answer) ? [answer['etcdserver'], answer['etcdcluster']].map(parts) : []
   if (!server) return { kind: 'unreadable' }
-  // A cluster that is just forming has not agreed on its version yet and says `not_decided`.
-  const cluster = parts(document['etcdcluster']) ?? server
-  if (isBelow(server, [3, 0, 4]) || isBelow(cluster, [3, 0])) {
-    return { kind: 'unsupported', text: `Detected Etcd version ${server.join('.')} is lower than 3.0.4` }
-  }
-  return {
-    kind: 'supported',
-    dialect: {
-      apiPrefix: isBelow(cluster, [3, 3]) ? '/v3alpha' : isBelow(cluster, [3, 4]) ? '/v3beta' : '/v3',
-      watches: !isBelow(cluster, [3, 1]),
-      authenticates: !isBelow(cluster, [3, 3]),
-    },
-  }
+  // Requests may go to any member, so the version that all members have agreed on counts. A new cluster has none yet.
+  const cluster = agreed ?? server
+  const dialect = DIALECTS.findLast(({ since }) => !isBelow(cluster, since))?.dialect
+  if (dialect && !isBelow(server, OLDEST_SERVER)) return { kind: 'supported', dialect }
+  const found = `this server has ${server.join('.')} and its cluster ${cluster.join('.')}`
+  return { kind: 'unsupported', text: `etcd3 needs etcd ${OLDEST_SERVER.join('.')} or later, but ${found}` }
 }
 
 function parts(version: unknown): number[] | null {

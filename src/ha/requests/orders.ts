@@ -6,6 +6,7 @@
 import { actionName, bareAction, type FailoverRequest, titleCase } from '../../cluster/keys/failover-request.ts'
 import type { ClusterSettings } from '../../cluster/settings/settings.ts'
 import { epochMs, parseTimestamp } from '../../cluster/text/timestamp.ts'
+import { parseVersionLimit } from '../../cluster/text/version-limit.ts'
 import type { RestartConditions } from '../state/scheduled-restart.ts'
 
 export interface Order {
@@ -71,13 +72,12 @@ export function unmetConditions(
 ): readonly string[] {
   return [
     role !== null && role !== server.role && `its role is not ${role}`,
-    below !== null && server.version >= versionNumber(below) && `its version is not below ${below}`,
+    below !== null && !isBelow(server.version, below) && `its version is not below ${below}`,
     restartPending && !server.needsRestart && 'no setting waits for a restart',
   ].filter((one) => one !== false)
 }
 
-/** Converts `15.2` to 150002 and `9.6.24` to 90624, as in `server_version_num`. Any other text gives 0. */
-function versionNumber(text: string): number {
-  const [major = 0, second = 0, third = 0] = /^\d+(\.\d+){1,2}$/.test(text) ? text.split('.').map(Number) : []
-  return major * 10000 + (major >= 10 ? second : second * 100 + third)
+function isBelow(version: number, text: string): boolean {
+  const limit = parseVersionLimit(text)
+  return limit.kind === 'version' && version < limit.number
 }

@@ -1,3 +1,13 @@
+/*
+ * A base backup holds only the data directory. So each configuration file has a copy there, `NAME.backup`, from which a new member gets
+ * the files that it lacks.
+ *
+ * Invariants:
+ * - A restore replaces nothing, not even a broken link: what the host has is the user's.
+ * - A file that has disappeared keeps its last copy.
+ * - A current copy is not written again, so an ordinary start needs no disk space for it.
+ * - A copy is as private as the data, because access rules may hold passwords.
+ */
 import { mkdir, readFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import type { PostgresqlConfig } from '../../config/types.ts'
@@ -8,51 +18,54 @@ import { dataDirectoryModes, errorCode, exists, fileModeFor, replaceFile } from 
  * 2.1).
  */
 export interface ConfigurationFileSet {
-  readonly postgresql: PostgresqlConfig
+  readonly postgresql: Pick<PostgresqlConfig, 'dataDir' | 'configDir' | 'configBaseName' | 'customConf'>
   /** `hba_file` points to a file that the agent does not manage. */
   readonly hbaIsForeign: boolean
   readonly identIsForeign: boolean
 }
 
-function fileNames({ postgresql, hbaIsForeign, identIsForeign }: ConfigurationFileSet): string[] {
-  const base = postgresql.configBaseName
-  return [
-    `${base}.conf`,
-    ...(postgresql.customConf === null ? [`${base}.base.conf`] : []),
-    ...(hbaIsForeign ? [] : ['pg_hba.conf']),
-    ...(identIsForeign ? [] : ['pg_ident.conf']),
-    'pg_hosts.conf',
-  ]
+interface CarriedFile {
+  readonly path: string
+  readonly copy: string
+  /** What a restore writes if there is no copy. */
+  readonly substitute: Buffer | undefined
 }
 
-/**
- * Copies the configuration into the data directory. Backup tools skip symbolic links and files elsewhere; a restored
- * data directory without configuration could not be started.
- */
-export async function backupConfiguration(files: ConfigurationFileSet): Promise<void> {
-  const { dataDir, configDir } = files.postgresql
-  const { file: mode } = await dataDirectoryModes(dataDir)
-  for (const name of fileNames(files)) {
-    const text = await readOrNull(join(configDir, name))
-    const copy = join(dataDir, `${name}.backup`)
-    if (text !== null && !(await readOrNull(copy))?.equals(text)) await replaceFile(copy, text, mode)
+const DEBIAN_INCLUDE = /^include_dir = 'conf\.d'/m
+
+function carriedFiles({ postgresql, hbaIsForeign, identIsForeign }: ConfigurationFileSet): readonly CarriedFile[] {
+  const { dataDir, configDir, configBaseName, customConf } = postgresql
+  return [
+    { name: `${configBaseName}.conf`, isInUse: true },
+    { name: `${configBaseName}.base.conf`, isInUse: customConf === null },
+    { name: 'pg_hba.conf', isInUse: !hbaIsForeign },
+    // PostgreSQL complains if this file is missing, and an empty one grants nothing.
+    { name: 'pg_ident.conf', isInUse: !identIsForeign, substitute: Buffer.alloc(0) },
+    { name: 'pg_hosts.conf', isInUse: true },
+  ]
+    .filter(({ isInUse }) => isInUse)
+    .map(({ name, substitute }) => ({ path: join(configDir, name), copy: join(dataDir, `${name}.backup`), substitute }))
+}
+
+export async function backupConfiguration(set: ConfigurationFileSet): Promise<void> {
+  const modes = await dataDirectoryModes(set.postgresql.dataDir)
+  for (const { path, copy } of carriedFiles(set)) {
+    const content = await readOrNull(path)
+    if (!content) continue
+    const isCurrent = (await readOrNull(copy))?.equals(content)
+    if (!isCurrent) await replaceFile(copy, content, modes.file)
   }
 }
 
-/**
- * Restores each missing configuration file from its `.backup` copy. PostgreSQL needs a pg_ident.conf, so an empty one is created if there is no
- * copy.
- */
-export async function restoreConfiguration(files: ConfigurationFileSet, originalUmask: number): Promise<void> {
-  const { dataDir, configDir } = files.postgresql
-  for (const name of fileNames(files)) {
-    const path = join(configDir, name)
+export async function restoreConfiguration(set: ConfigurationFileSet, originalUmask: number): Promise<void> {
+  const { dataDir, configDir } = set.postgresql
+  for (const { path, copy, substitute } of carriedFiles(set)) {
     if (await exists(path)) continue
-    const backup = await readOrNull(join(dataDir, `${name}.backup`))
-    const text = backup ? withoutDataDirectory(backup) : name === 'pg_ident.conf' ? '' : null
-    // Debian's postgresql.conf includes `conf.d`, and PostgreSQL does not start without that directory.
-    if (/^include_dir = 'conf\.d'/m.test(String(text))) await mkdir(join(configDir, 'conf.d'), { recursive: true })
-    if (text !== null) await replaceFile(path, text, await fileModeFor(path, dataDir, originalUmask))
+    const content = (await readOrNull(copy)) ?? substitute
+    if (!content) continue
+    // PostgreSQL does not start without an included directory. It is made first, because a second try would skip the restored file.
+    if (DEBIAN_INCLUDE.test(content.toString('latin1'))) await mkdir(join(configDir, 'conf.d'), { recursive: true })
+    await replaceFile(path, withoutDataDirectory(content), await fileModeFor(path, dataDir, originalUmask))
   }
 }
 

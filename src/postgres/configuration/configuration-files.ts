@@ -36,7 +36,7 @@ import {
 } from './access-files.ts'
 import { backupConfiguration, type ConfigurationFileSet, restoreConfiguration } from './backups.ts'
 import { ANSWER_MS, type BinaryFacts, binaryFacts } from './binary-facts.ts'
-import { CONTROL_FILE_MINIMA, limitsToRaise } from './control-file-minima.ts'
+import { planRecoveryStart } from './control-file-minima.ts'
 import { provideDirectories } from './directories.ts'
 import { EditWatch } from './edit-watch.ts'
 import { type Following, following } from './following.ts'
@@ -247,7 +247,8 @@ export class ConfigurationFiles implements ServerFiles {
     this.trials.forget('all')
     await this.recallSyncNames(role)
     const computed = this.compute(role)
-    const parameters = await this.#raisedFor(role, computed.parameters, signal)
+    const parameters =
+      roleClass(role) === 'primary' ? computed.parameters : await this.#fitForRecovery(computed.parameters, signal)
     this.effective = { ...computed, parameters }
     this.pendingRestart = this.raised
     this.isReadElsewhere = false
@@ -306,21 +307,17 @@ export class ConfigurationFiles implements ServerFiles {
   }
 
   /** A standby must start with limits that are at least those of its primary. */
-  async #raisedFor(role: Role, parameters: Parameters, signal: AbortSignal): Promise<Parameters> {
-    if (roleClass(role) === 'primary') return parameters
+  async #fitForRecovery(wanted: Parameters, signal: AbortSignal): Promise<Parameters> {
     const { dataDirectory, log } = this.#parts
-    const control = (await dataDirectory.controlData(signal))?.items ?? {}
-    for (const { item } of CONTROL_FILE_MINIMA)
-      if (!(item in control)) log.warning(`pg_controldata does not show '${item}', so its minimum is not checked`)
-    this.raised = limitsToRaise(parameters, control)
-    const changes: Record<string, string> = this.custom && promotesItself(this.custom) ? { hot_standby: 'off' } : {}
-    for (const [name, { old_value, new_value }] of Object.entries(this.raised)) {
-      changes[name] = old_value
+    const control = await dataDirectory.controlData(signal)
+    const { parameters, raised, unchecked } = planRecoveryStart(wanted, control?.items ?? {}, this.custom)
+    for (const item of unchecked) log.warning(`pg_controldata does not show '${item}', so its minimum is not checked`)
+    for (const [name, { old_value, new_value }] of Object.entries(raised))
       log.info(
         `PostgreSQL starts with ${name} = ${old_value} instead of ${new_value}, because recovery needs the value in pg_control. A restart is pending for the configured value`,
       )
-    }
-    return withParameters(parameters, changes)
+    this.raised = raised
+    return parameters
   }
 
   // -- postgresql.conf
@@ -582,13 +579,4 @@ export class ConfigurationFiles implements ServerFiles {
 
 function valuesOf(verdicts: readonly Verdict[]): Parameters {
   return withParameters(new Map(), Object.fromEntries(verdicts.map(({ name, value }) => [name, value])))
-}
-
-/**
- * Whether the restored server ends its recovery by itself. It then has no use for hot standby, in which replay would stop if the source had
- * raised a limit such as `max_connections`.
- */
-function promotesItself({ keepExistingRecoveryConf, recoveryConf }: CustomBootstrap): boolean {
-  const action = recoveryConf && valueOf(withTodaysNames(recoveryConf), 'recovery_target_action')
-  return keepExistingRecoveryConf || action?.toLowerCase() === 'promote'
 }

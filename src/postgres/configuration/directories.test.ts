@@ -49,10 +49,10 @@ test('each directory that cannot be created or written to is reported with the s
   assert.deepEqual(
     problems.map((text) => text.replace(/(\(E[A-Z]+).*/, '$1)')),
     [
-      `'${file}' is defined in unix_socket_directories, is not a directory`,
-      `'${file}/below' is defined in unix_socket_directories, couldn't create the directory (ENOTDIR)`,
-      `'${loop}' is defined in stats_temp_directory, couldn't inspect the directory (ELOOP)`,
-      `'${secrets}' is defined in postgresql.pgpass, the directory is not writable`,
+      `unix_socket_directories needs the directory '${file}', which exists as a file`,
+      `unix_socket_directories needs the directory '${file}/below', which cannot be created (ENOTDIR)`,
+      `stats_temp_directory needs the directory '${loop}', which cannot be examined (ELOOP)`,
+      `postgresql.pgpass needs the directory '${secrets}', which the agent may not write to`,
     ],
   )
 })

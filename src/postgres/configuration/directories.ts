@@ -25,7 +25,7 @@ export async function provideDirectories(places: Places, parameters: Parameters)
   const problems: string[] = []
   for (const { path, setting } of neededDirectories(places, parameters, hasData)) {
     const obstacle = await provide(path, mode)
-    if (obstacle !== null) problems.push(`'${path}' is defined in ${setting}, ${obstacle}`)
+    if (obstacle !== null) problems.push(`${setting} needs the directory '${path}', which ${obstacle}`)
   }
   return problems
 }
@@ -54,14 +54,14 @@ function socketDirectories(list: string): readonly string[] {
 async function provide(path: string, mode: number): Promise<string | null> {
   const refusal = await makeDirectory(path, mode).then(() => null, errorText)
   try {
-    if (!(await stat(path)).isDirectory()) return 'is not a directory'
+    if (!(await stat(path)).isDirectory()) return 'exists as a file'
   } catch (error) {
     return ['ENOENT', 'ENOTDIR'].includes(errorCode(error))
-      ? `couldn't create the directory (${refusal ?? errorText(error)})`
-      : `couldn't inspect the directory (${errorText(error)})`
+      ? `cannot be created (${refusal ?? errorText(error)})`
+      : `cannot be examined (${errorText(error)})`
   }
   return access(path, constants.W_OK | constants.X_OK).then(
     () => null,
-    () => 'the directory is not writable',
+    () => 'the agent may not write to',
   )
 }
