@@ -126,10 +126,10 @@ export function summary(runs: readonly Run[]): string {
   return eventTable(rowsOf(runs), () => true) + agentTable(rowsOf(runs))
 }
 
-/** The runs of an agent in the scenario `name`, under conditions whose `specialOf` matches `special`. The default is the idle quick start's cluster. */
-export function seriesIn(rows: readonly Row[], name: string, agent: string, special = /^$/): Series | undefined {
+/** The runs of an agent in the scenario `name`, on the idle cluster of the quick start. */
+export function seriesIn(rows: readonly Row[], name: string, agent: string): Series | undefined {
   return rows
-    .find(({ scenario, conditions }) => scenario === name && special.test(specialOf(conditions).join(', ')))
+    .find(({ scenario, conditions }) => scenario === name && specialOf(conditions).length === 0)
     ?.series.find((one) => one.agent === agent)
 }
 
@@ -201,23 +201,30 @@ function versions(rows: readonly Row[]): string {
   return section('Machines and versions', ['Date', 'Agent', 'Machine', 'Load average, with the benchmark'], lines)
 }
 
-/** The median and the worst of a figure. The cell also notes failed runs, two writable primaries, and outages that lasted until the repair. */
-function cell(series: Series | undefined, figure: string): string {
-  if (series === undefined) return NOT_MEASURED
-  const times = valuesOf(series, figure)
+/** Names the failed runs, the outages that lasted until the repair, and two writable primaries. */
+export function warningsOf(series: Series, figure: string): readonly string[] {
   const failed = series.runs.filter(({ failure }) => failure !== undefined).length
   const unrepaired = total(series, 'untilRepair')
-  const notes = [
+  return [
     ...(failed > 0 ? [`${failed} failed`] : []),
     ...(unrepaired > 0 ? [`${unrepaired} ended only with the repair`] : []),
     ...(figure === 'gapMs' && total(series, 'dualWriteMs') > 0 ? ['**two writers**'] : []),
   ]
+}
+
+export const percentOfCpu = (msPerMinute: number): string => `${(Math.ceil(msPerMinute / 6) / 100).toFixed(2)} %`
+
+/** The median and the worst of a figure, with its warnings. */
+function cell(series: Series | undefined, figure: string): string {
+  if (series === undefined) return NOT_MEASURED
+  const times = valuesOf(series, figure)
+  const notes = warningsOf(series, figure)
   if (times.length === 0) return notes.join(', ') || NOT_MEASURED
   const mark = series.runs.some(({ sideBySide }) => sideBySide) ? ' †' : ''
   return [`${seconds(median(times))} / ${seconds(Math.max(...times))} (${times.length})${mark}`, ...notes].join(', ')
 }
 
-export function lostOf(series: Series | undefined): string {
+function lostOf(series: Series | undefined): string {
   return series === undefined || valuesOf(series, 'lost').length === 0 ? '-' : String(total(series, 'lost'))
 }
 
@@ -233,8 +240,7 @@ function resultOf(scenario: string, series: Series): string {
   switch (scenario) {
     case 'rest': {
       const requests = usual('storeRequestsPerMinute')
-      const use = (pss: string, cpu: string): string =>
-        `${usual(pss)} MB PSS and ${(Math.ceil(usual(cpu) / 6) / 100).toFixed(2)} % of a CPU`
+      const use = (pss: string, cpu: string): string => `${usual(pss)} MB PSS and ${percentOfCpu(usual(cpu))} of a CPU`
       const leader = Number.isNaN(usual('leaderPssMb'))
         ? ''
         : `the leader ${use('leaderPssMb', 'leaderCpuMsPerMinute')}; each `

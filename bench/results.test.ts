@@ -57,14 +57,11 @@ test('a table cell uses only the runs of the version measured last, shows the nu
     '30.00 / 30.00 (1) †',
     '0 / - / 2',
   ])
-  const readme = withFigures(README, runs)
-  assert.deepEqual(cellsOf(readme, "Matriarch, the quick start's cluster with fast failover"), [
-    '3, and 1 failed',
-    '0.41',
-    '0.90',
-    '0',
+  assert.deepEqual(cellsOf(withFigures(README, runs), "**Gain:** the primary's host goes silent"), [
+    '0.41 s, 1 failed',
+    'not measured yet',
+    '30.00 s, **2 commits lost**',
   ])
-  assert.equal(cellsOf(readme, 'Matriarch without fast failover')[0], 'not measured yet')
 })
 
 test('a table cell warns of two writable primaries even if only one run had them, and counts the outages that lasted until the fault was repaired', () => {
