@@ -103,8 +103,13 @@ export interface LastChange {
 
 /** What the prospective source of a rewind answers to this member. */
 export type RewindSource =
-  /** `refused`: the server answers, but refuses this member's login. */
-  | { readonly kind: 'unreachable'; readonly reason: string; readonly refused?: true }
+  /** `refused`: the server answers, but refuses this member's login. `answered`: PostgreSQL has sent an error, or said only that it is a primary. */
+  | {
+      readonly kind: 'unreachable'
+      readonly reason: string
+      readonly refused?: true
+      readonly answered?: 'with an error' | 'as a primary'
+    }
   | { readonly kind: 'in-recovery' }
   | {
       readonly kind: 'primary'

@@ -2,6 +2,7 @@ import { Socket } from 'node:net'
 import pg from 'pg'
 import { securityKeywords } from '../../cluster/connections/libpq-security.ts'
 import { type SessionTarget, sessionOptions, sessionSettings } from '../../cluster/connections/session-settings.ts'
+import { inOneLine } from '../../cluster/text/values.ts'
 import { type Lsn, printLsn } from '../../cluster/wal/lsn.ts'
 import { defaultUser } from '../../config/system-user.ts'
 import { isGivenUp } from '../../http/failure.ts'
@@ -316,6 +317,26 @@ export function isLoginRefused(outcome: SqlOutcome): boolean {
   return outcome.kind === 'unreachable' && /^(28|3D)/.test(outcome.sqlState ?? '')
 }
 
+/** Whether PostgreSQL itself has sent this error, which shows that it runs. Only an error in the old protocol has no SQLSTATE. */
+export function isServerError(outcome: SqlOutcome): boolean {
+  return (
+    outcome.kind === 'error' ||
+    (outcome.kind === 'unreachable' && (outcome.sqlState ?? outcome.sourceFile) !== undefined)
+  )
+}
+
+const OLD_ERROR_MAX = 200
+
+/**
+ * A postmaster that cannot fork says so in protocol 2, which the driver cannot read: `E` is followed by the text, and not by a length, whose first
+ * byte would be zero.
+ */
+function oldProtocolError(firstBytes: Buffer): Error | null {
+  if (firstBytes.toString('latin1', 0, 1) !== 'E' || !firstBytes[1]) return null
+  const [text = ''] = firstBytes.toString('utf8', 1).split('\0')
+  return new pg.DatabaseError(inOneLine(text.trim(), OLD_ERROR_MAX), firstBytes.length, 'error')
+}
+
 /** Whether the host refused the TCP connection. For a name with several addresses, each of them must have refused it. */
 function isRefusal(error: unknown): boolean {
   if (error instanceof AggregateError) return error.errors.length > 0 && error.errors.every(isRefusal)
@@ -353,6 +374,8 @@ async function connectOnce(
     ...(replication ? { replication } : {}),
   })
   if (replication) client.connection.once('copyData', () => socket.destroy(new Error(SENDS_WAL)))
+  let oldError: Error | null = null
+  socket.once('data', (chunk: Buffer) => (oldError = oldProtocolError(chunk)))
   let version: ServerVersion = UNKNOWN_VERSION
   client.connection.on('parameterStatus', (status: { parameterName?: string; parameterValue?: string }) => {
     if (status.parameterName === 'server_version') version = parseVersion(status.parameterValue ?? '')
@@ -367,7 +390,7 @@ async function connectOnce(
     return { kind: 'connected', session: { client, socket, prepared: new Set() }, version }
   } catch (error) {
     socket.destroy()
-    return { kind: 'failed', error }
+    return { kind: 'failed', error: oldError ?? error }
   }
 }
 

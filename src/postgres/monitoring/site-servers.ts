@@ -5,7 +5,7 @@ import { type Instant, later } from '../../cluster/time.ts'
 import { parseLsn } from '../../cluster/wal/lsn.ts'
 import { budgetOf } from '../../ports/clock.ts'
 import type { SiteAnswer, SiteServers } from '../../ports/other-site.ts'
-import { isLoginRefused } from '../connection/connection.ts'
+import { isLoginRefused, isServerError } from '../connection/connection.ts'
 import { rewindUser, userKeywords } from '../connection/credentials.ts'
 import { failureText, type SqlConnection, type SqlOutcome, textColumn } from '../connection/sql.ts'
 import type { Context } from '../context.ts'
@@ -81,7 +81,7 @@ export function readSiteAnswer(address: string, outcome: SqlOutcome): SiteAnswer
   if (outcome.kind !== 'rows') {
     const reason = inOneLine(failureText(outcome), REASON_MAX)
     // The server has also answered if this client broke off the login over TLS or a password. Such a failure has no SQLSTATE.
-    const hasAnswered = outcome.sqlState !== undefined || /certificate|SSL|password/i.test(reason)
+    const hasAnswered = isServerError(outcome) || /certificate|SSL|password/i.test(reason)
     return { address, kind: hasAnswered ? 'refused' : 'silent', reason }
   }
   const row = outcome.rows[0] ?? {}

@@ -4,7 +4,7 @@ import type { PgUser } from '../../config/types.ts'
 import { budgetOf } from '../../ports/clock.ts'
 import type { RewindSource, RoleAfterPause, ServerHistory, ServerRole } from '../../ports/postgres-recovery.ts'
 import type { Upstream } from '../../ports/upstream.ts'
-import { isLoginRefused } from '../connection/connection.ts'
+import { isLoginRefused, isServerError } from '../connection/connection.ts'
 import type { ConnectionKeywords } from '../connection/conninfo.ts'
 import { rewindUser, upstreamKeywords } from '../connection/credentials.ts'
 import type { SqlOutcome, SqlRow } from '../connection/sql.ts'
@@ -60,7 +60,7 @@ export class UpstreamQuestions {
       },
       signal,
     )
-    return found instanceof NoAnswer ? unreachable(found) : found
+    return found instanceof NoAnswer ? { ...unreachable(found), answered: 'as a primary' } : found
   }
 
   async historyOf(upstream: Upstream, signal: AbortSignal): Promise<ServerHistory | string> {
@@ -191,13 +191,16 @@ class NoAnswer extends Error {
   readonly noListener: boolean
   /** The server has refused the login. */
   readonly refused: boolean
+  /** PostgreSQL itself has sent the error. */
+  readonly isFromServer: boolean
   /** It is empty unless a statement has failed. */
   readonly sqlState: string
 
-  constructor(reason: string, { noListener = false, refused = false, sqlState = '' } = {}) {
+  constructor(reason: string, { noListener = false, refused = false, isFromServer = false, sqlState = '' } = {}) {
     super(reason)
     this.noListener = noListener
     this.refused = refused
+    this.isFromServer = isFromServer
     this.sqlState = sqlState
   }
 
@@ -208,15 +211,24 @@ class NoAnswer extends Error {
 
 const NO_ADDRESS = 'it has no address'
 
-function unreachable({ message, refused }: NoAnswer): RewindSource {
-  return { kind: 'unreachable', reason: message, ...(refused ? { refused } : {}) }
+function unreachable({ message, refused, isFromServer }: NoAnswer): Extract<RewindSource, { kind: 'unreachable' }> {
+  return {
+    kind: 'unreachable',
+    reason: message,
+    ...(refused ? { refused } : {}),
+    ...(isFromServer && { answered: 'with an error' }),
+  }
 }
 
 function rowsOf(outcome: SqlOutcome): readonly SqlRow[] {
   if (outcome.kind === 'rows') return outcome.rows
   throw outcome.kind === 'error'
-    ? new NoAnswer(outcome.message, { sqlState: outcome.sqlState })
-    : new NoAnswer(outcome.reason, { noListener: outcome.noListener ?? false, refused: isLoginRefused(outcome) })
+    ? new NoAnswer(outcome.message, { sqlState: outcome.sqlState, isFromServer: true })
+    : new NoAnswer(outcome.reason, {
+        noListener: outcome.noListener ?? false,
+        refused: isLoginRefused(outcome),
+        isFromServer: isServerError(outcome),
+      })
 }
 
 function identified(rows: readonly SqlRow[]): { readonly timeline: Timeline; readonly lsn: Lsn } {
