@@ -7,7 +7,7 @@
 import { clusterTimeline, type History, switchesIn } from './keys/history.ts'
 import type { ClusterView } from './keys/view.ts'
 import { isObject, type Json, type JsonObject, sectionOf } from './text/json.ts'
-import { isTruthy, textForm, textItems } from './text/values.ts'
+import { isTruthy, parseBool, textForm, textItems } from './text/values.ts'
 import { asWritten, type Timeline, type TimelineSwitch } from './wal/timeline.ts'
 
 /** The section `partner_site` of the dynamic configuration. Host and port may be comma-separated lists. */
@@ -22,6 +22,11 @@ export function parsePartnerSite(value: Json | undefined): PartnerSite | null {
   const text = (key: string): string | null => (isTruthy(value[key]) ? textForm(value[key]) : null)
   const host = text('host')
   return host === null ? null : { host, port: text('port') ?? '5432', primarySlotName: text('primary_slot_name') }
+}
+
+/** Reads `partner_site.keep_open`, with which a site takes writes whatever its partner's role. Its leader still watches the partner. */
+export function isKeptOpen(document: JsonObject): boolean {
+  return parseBool(sectionOf(document, 'partner_site')['keep_open']) === true
 }
 
 export interface ServerAddress {

@@ -7,7 +7,7 @@ import { SOURCE_ANSWER_MS } from '../recovery/examine.ts'
 import type { Finding } from '../state/partner.ts'
 import { serverAt } from '../upstream.ts'
 import type { Cycle } from '../world.ts'
-import { findingOf, isTurnedAway, type OwnSite } from './partner-finding.ts'
+import { findingOf, needsHistory, type OwnSite } from './partner-finding.ts'
 
 export type PartnerScope = Pick<
   Cycle,
@@ -58,8 +58,7 @@ async function askServer(
   )
   const [own, source] = await Promise.all([ownFacts, recovery.rewindSource(upstream, signal)])
   if (source.kind === 'unreachable') log.info(`The partner site does not answer at ${address}: ${source.reason}`)
-  const needsHistory = source.kind === 'in-recovery' || isTurnedAway({ source, acceptsConnections })
-  const told = needsHistory ? await recovery.historyOf(upstream, signal) : null
+  const told = needsHistory({ source, acceptsConnections }) ? await recovery.historyOf(upstream, signal) : null
   const history = typeof told === 'string' ? null : told
   return { address, ...findingOf({ acceptsConnections, source, history }, own) }
 }

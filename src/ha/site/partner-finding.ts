@@ -18,8 +18,8 @@ export interface Answer {
   readonly acceptsConnections: boolean
   readonly source: RewindSource
   /**
-   * The server's timeline history, read as the replication user. It is fetched from a standby, and from a server that has refused the ordinary
-   * login.
+   * The server's timeline history, read as the replication user. It is fetched from a standby, and from a server that has answered with an
+   * error.
    */
   readonly history: ServerHistory | null
 }
@@ -31,9 +31,17 @@ const TLS_REFUSAL = /certificate|\balert (unknown ca|decrypt error)/i
  * Whether the server runs but has refused the login. A certificate error may concern a local file, so it counts only if the server accepts TCP
  * connections.
  */
-export function isTurnedAway({ source, acceptsConnections }: Omit<Answer, 'history'>): boolean {
+function isTurnedAway({ source, acceptsConnections }: Omit<Answer, 'history'>): boolean {
   if (source.kind !== 'unreachable') return false
   return source.refused === true || (acceptsConnections && TLS_REFUSAL.test(source.reason))
+}
+
+/** Whether the server runs, but its answer lacks the history. WAL senders have connection slots of their own, so one may still tell it. */
+export function needsHistory(answer: Omit<Answer, 'history'>): boolean {
+  const { source } = answer
+  return source.kind === 'unreachable'
+    ? source.answered !== undefined || isTurnedAway(answer)
+    : source.kind === 'in-recovery'
 }
 
 export function findingOf(answer: Answer, own: OwnSite): Omit<Finding, 'address'> {
@@ -51,12 +59,18 @@ export function findingOf(answer: Answer, own: OwnSite): Omit<Finding, 'address'
   }
   if (source.kind === 'in-recovery') {
     const sign = history && signOfPromotion(history, own)
-    return sign ? { kind: 'suspect', text: `is a standby, but ${sign}` } : { kind: 'standby', text: 'is a standby' }
+    return sign
+      ? { kind: 'suspect', text: `is a standby, but ${sign}` }
+      : { kind: 'standby', text: 'is a standby', isHarmless: history !== null }
   }
-  if (isTurnedAway(answer)) {
+  if (needsHistory(answer)) {
     const isHarmless = history !== null && proofIn(history, own) === null && !hasLeftFirst(history, own)
-    const text = `runs, but cannot be asked whether it is a primary: ${source.reason}`
-    return { kind: isHarmless ? 'any role' : 'suspect', text }
+    const isPrimary = source.answered === 'as a primary'
+    const what = isPrimary
+      ? 'is a primary, but does not tell its timeline'
+      : 'runs, but cannot be asked whether it is a primary'
+    const doubt = history !== null || isPrimary || isTurnedAway(answer) ? 'suspect' : 'failing'
+    return { kind: isHarmless ? 'any role' : doubt, text: `${what}: ${source.reason}`, isHarmless }
   }
   return answer.acceptsConnections
     ? { kind: 'slow', text: 'accepts connections, but has not said whether it is a primary' }
@@ -82,12 +96,14 @@ function proofIn(server: Parameters<typeof takeoverBy>[0], own: OwnSite): string
   return fork ? `was promoted from timeline ${fork.timeline}` : movedOn(server, own, own.checkpointMs)
 }
 
-export const isAnswer = ({ kind }: Finding): boolean => kind !== 'slow' && kind !== 'absent'
+export const isAnswer = ({ kind }: Finding): boolean => !['failing', 'slow', 'absent'].includes(kind)
 
 /**
  * A server's last finding stays until the server answers again. So one failed connection neither erases an answer nor ends the wait for a slow
- * server.
+ * server. A server that falls silent after a mere error, such as "shutting down", may be gone for good, so it is awaited like a slow one.
  */
 export function latestOf(before: Finding | undefined, now: Finding): Finding {
+  if (now.kind === 'failing') return before?.kind === 'suspect' ? before : now
+  if (before?.kind === 'failing' && !isAnswer(now)) return { ...before, kind: 'slow' }
   return before && !isAnswer(now) && before.kind !== 'absent' ? before : now
 }

@@ -1,39 +1,46 @@
 /*
- * Decides whether a member may start PostgreSQL in a site that has a partner. The two sites share no lock, so a site that returns after
+ * Decides whether a member may start PostgreSQL, or lead, in a site that has a partner. The two sites share no lock, so a site that returns after
  * its partner's promotion would be a second primary. This module is pure.
  *
  * Invariants:
- * - An agent asks the partner only before it first starts PostgreSQL, and only while no other member's server runs. So a failover within a
- *   running site never waits for the partner, and a drill in the partner site stops nothing here.
- * - A partner that cannot be reached is no reason to close this site. A partner that refuses this member's login counts as reached.
+ * - Only a primary shows that a site is in service. A standby, a witness or a leader key can outlive the loss of its site.
+ * - A member that has just seen its site in service does not ask the partner. So an ordinary failover neither waits for the partner, nor is it
+ *   stopped by a drill there. If the failover takes longer, the member asks beside it until the site has a primary.
+ * - A member waits for the partner's answer only if it has not been watching, as after its own start or an outage of the DCS.
+ * - A partner that cannot be reached is no reason to close this site. A partner whose PostgreSQL sends any error counts as reached.
  */
 import { elapsedMs, type Instant, later } from '../../cluster/time.ts'
-import type { PeerStatus } from '../../ports/peers.ts'
-import type { Finding, Inquiry } from '../state/partner.ts'
+import type { Finding, Inquiry, Partner } from '../state/partner.ts'
 import { isAnswer } from './partner-finding.ts'
 
 /** A slow partner is awaited for this long, because logins are slow while hosts boot. The limit keeps a hung partner from causing an outage. */
 const SLOW_PARTNER_MS = 60_000
 
-export interface ReturnFacts {
+export interface ReturnFacts extends Pick<Partner, 'inServiceUntil' | 'clearedUntil' | 'inquiry'> {
   readonly hasPartner: boolean
   readonly isPaused: boolean
   readonly isAlive: boolean
-  /** Another member's running server shows that this site is in service. It is `null` if the members were not asked in this cycle. */
+  /** This member's server runs as a primary, or was told to promote. */
+  readonly isPrimary: boolean
+  /** The DCS names another member as a running primary with the lock. A DCS that returns from an outage may name one that is long gone. */
+  readonly isPrimaryListed: boolean
+  /** Another member answers that it is a primary. It is `null` if the members were not asked in this cycle. */
   readonly isSiteOpen: boolean | null
   /** Another member that reports `site_held`: it stays down because it suspects that the partner was promoted. */
   readonly heldMember: string | null
-  readonly inquiry: Inquiry
   readonly now: Instant
 }
 
 export type ReturnVerdict =
   /** The verdict needs the answers of the other members and of the partner. */
   | { readonly kind: 'ask' }
-  /** The member may start. With `open for now`, the cluster is paused or has no partner, and a later cycle decides again. */
-  | { readonly kind: 'open' | 'open for now'; readonly doubt?: string }
   /**
-   * The member must not start. `closed`: the partner's promotion is proven. `held`: it is suspected, so the member goes on asking. `asking`: the
+   * The member may start and lead. `open`: the site is in service. `cleared`: it is not, but nothing shows a promotion of the partner. `still
+   * cleared`: the next answers are on their way. `open for now`: the cluster is paused or has no partner, and a later cycle decides again.
+   */
+  | { readonly kind: 'open' | 'cleared' | 'still cleared' | 'open for now'; readonly doubt?: string }
+  /**
+   * The member must neither start nor lead. `closed`: the partner's promotion is proven. `held`: it is suspected, so the member goes on asking. `asking`: the
    * member still waits for answers.
    */
   | { readonly kind: 'closed' | 'held' | 'asking'; readonly reason: string }
@@ -46,43 +53,51 @@ export function proofAmong(findings: readonly Finding[]): string | null {
   return promoted ? `its partner ${inWords(promoted)}` : null
 }
 
-/** Returns why the partner may have been promoted. If its primary has answered and shows no takeover, its other servers do not matter. */
+/**
+ * Returns why the partner may have been promoted. If its primary has answered and shows no takeover, its other servers do not matter. A failing
+ * server is only awaited if the history of another shows no takeover, because one broken standby there must not keep this site down.
+ */
 function suspicionIn({ findings }: Inquiry): string | null {
-  const suspect = findings.find(({ kind }) => kind === 'suspect')
+  const failing = findings.some(({ isHarmless }) => isHarmless)
+    ? undefined
+    : findings.find(({ kind }) => kind === 'failing')
+  const suspect = findings.find(({ kind }) => kind === 'suspect') ?? failing
   return suspect && !findings.some(({ kind }) => kind === 'primary') ? `its partner ${inWords(suspect)}` : null
 }
 
-/**
- * Whether another member's server shows that this site is in service, so that this member may start too. A primary always does, because a site
- * that was opened despite the partner needs its standbys. A standby does not if the partner's promotion is proven or its member is held, because
- * it may have been started by hand.
- * @param isHeld the other member reports `site_held`
- */
-export function showsOpenSite(peer: PeerStatus, known: { readonly hasProof: boolean; isHeld: boolean }): boolean {
-  return peer.kind === 'reachable' && (!peer.inRecovery || !(known.hasProof || known.isHeld))
+export function isCleared({ clearedUntil }: Pick<Partner, 'clearedUntil'>, now: Instant): boolean {
+  return clearedUntil !== null && now < clearedUntil
 }
 
 export function judgeReturn(f: ReturnFacts): ReturnVerdict {
+  const isSuspected = (f.inquiry.proof ?? suspicionIn(f.inquiry)) !== null
+  // A primary in a closed site was started by hand. Only in a pause is a running server the DBA's decision.
+  if (f.isPrimary && (f.isPaused || f.clearedUntil !== null || !isSuspected)) return { kind: 'open' }
+  if (f.isAlive && !f.hasPartner) return { kind: 'open' }
+  if (f.now < f.inServiceUntil) return { kind: f.isPrimaryListed ? 'open' : 'cleared' }
+  if (!f.hasPartner || (f.isAlive && f.isPaused)) return { kind: 'open for now' }
+  return judgeAnswers(f)
+}
+
+function judgeAnswers(f: ReturnFacts): ReturnVerdict {
   const { proof, round, hasAsked } = f.inquiry
   const suspicion = suspicionIn(f.inquiry)
-  // In a pause a running server is the DBA's decision.
-  if (f.isAlive && (f.isPaused || (proof ?? suspicion) === null)) return { kind: 'open' }
-  if (!f.hasPartner) return { kind: 'open for now' }
-  const open = f.isPaused ? 'open for now' : 'open'
+  const open = f.isPaused ? 'open for now' : 'cleared'
   // A pause can last for days, and the agent starts nothing in it. So the partner is asked only once, and again when the cluster is resumed.
   if (f.isPaused && hasAsked && suspicion === null) return proof ? { kind: 'closed', reason: proof } : { kind: open }
   if (f.isSiteOpen === null) return { kind: 'ask' }
-  if (f.isSiteOpen) return { kind: open }
+  if (f.isSiteOpen) return { kind: 'open' }
   if (proof !== null) return { kind: 'closed', reason: proof }
   if (suspicion !== null) return { kind: 'held', reason: suspicion }
-  const wait = f.isPaused ? null : waitForSlowServer(f)
+  const goesOn = isCleared(f, f.now)
+  if (goesOn && !round?.isDone) return { kind: 'still cleared' }
+  const wait = f.isPaused || goesOn ? null : waitForSlowServer(f)
   if (wait) return wait
   if (!round?.isDone) return { kind: 'asking', reason: 'the agent asks whether the partner site was promoted' }
-  // If this member started a standby, the member that reports `site_held` would see a site in service, and start too. This member does not report
-  // `site_held` itself, or two such members would keep each other down for ever.
+  // This member does not report `site_held` itself, or two such members would keep each other down for ever.
   if (f.heldMember !== null && !f.isPaused && !f.inquiry.findings.some(isAnswer))
     return { kind: 'asking', reason: `the partner site does not answer, and ${f.heldMember} suspects its promotion` }
-  const [doubt] = (f.isPaused ? DOUBTS : [...DOUBTS, 'slow']).flatMap((kind) =>
+  const [doubt] = (f.isPaused ? DOUBTS : [...DOUBTS, 'failing', 'slow']).flatMap((kind) =>
     f.inquiry.findings.filter((one) => one.kind === kind),
   )
   return { kind: open, ...(doubt && { doubt: inWords(doubt) }) }
@@ -91,8 +106,10 @@ export function judgeReturn(f: ReturnFacts): ReturnVerdict {
 /** With these findings the site opens, but reports `partner_in_doubt`. The gravest comes first. */
 const DOUBTS: readonly Finding['kind'][] = ['primary', 'any role']
 
+export const isAwaited = ({ kind }: Finding): boolean => kind === 'slow' || kind === 'failing'
+
 function waitForSlowServer({ inquiry, now }: ReturnFacts): ReturnVerdict | null {
-  const slow = inquiry.findings.find(({ kind }) => kind === 'slow')
+  const slow = inquiry.findings.find(isAwaited)
   const until = inquiry.patientUntil ?? later(now, SLOW_PARTNER_MS)
   const leftMs = elapsedMs(now, until)
   if (!slow || leftMs <= 0) return null

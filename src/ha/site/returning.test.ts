@@ -8,6 +8,7 @@ import type { RewindSource } from '../../ports/postgres-recovery.ts'
 import { Scene, SYSTEM_ID } from '../testing/scene.ts'
 
 const PARTNER = { partner_site: { host: 'west1,west2' } }
+const PRIMARY = { inRecovery: false }
 const LISTENS = () => true
 const SILENT = { kind: 'unreachable', reason: 'timeout' } as const
 
@@ -199,9 +200,9 @@ test('the wait for a slow partner ends with its answer, or after a minute with a
   )
 })
 
-test('a partner that is slow to answer does not keep a member down if the cluster is paused, or if another member of this site is running', async () => {
+test('a partner that is slow to answer does not keep a member down if the cluster is paused, or if another member of this site is a primary', async () => {
   const [paused, running] = [returned(LISTENS), returned(LISTENS)]
-  for (const s of [paused.config({ ...PARTNER, pause: true }), running.peer('b')]) {
+  for (const s of [paused.config({ ...PARTNER, pause: true }), running.peer('b', PRIMARY)]) {
     s.server.rewindSource = SILENT
     assert.equal(await isClosed(s), false)
   }
@@ -335,10 +336,10 @@ test("a partner that has only standbys keeps this site down if they left the old
   assert.deepEqual(await beside([failover, [2, 0x200, 'passed over, the number may be in use elsewhere']]), [false])
 })
 
-test('a member that suspects a promotion starts if another member runs a standby, unless that member suspects one too', async () => {
+test('a member that suspects a promotion starts if another member runs a primary, but not for a standby', async () => {
   const [running, byHand] = [refusedBy(), refusedBy()]
   for (const s of [running, byHand]) assert.ok(await isClosed(s))
-  running.peer('b')
+  running.peer('b', PRIMARY)
   byHand.peer('b').member('b', { problems: [{ code: 'site_held', text: 'held' }] })
   assert.deepEqual([await isClosed(running), await isClosed(byHand)], [false, true])
 })
@@ -361,9 +362,9 @@ test('the site opens without a warning if the partner is silent or is a standby'
   }
 })
 
-test('a promoted partner does not close this site if a server of this site is running, or if this agent has seen its own server run', async () => {
-  assert.equal(await isClosed(returned().peer('b')), false)
-  const s = returned()
+test('a promoted partner does not close this site if a primary of this site is running, or if this agent has just seen its own primary run', async () => {
+  assert.equal(await isClosed(returned().peer('b', PRIMARY)), false)
+  const s = returned().primary()
   s.server.alive = true
   assert.equal(await isClosed(s), false)
   assert.equal(await isClosed(s.stopped('in production')), false)
@@ -411,4 +412,157 @@ test('a server that is started by hand in a pause, while the partner is asked, k
     },
   })
   assert.deepEqual([await isClosed(s), s.server.alive, s.did('stop')], [false, true, false])
+})
+
+test('a standby that has survived does not open the site for a member that returns, whether the promotion is proven or suspected', async () => {
+  for (const s of [returned(), refusedBy()]) assert.ok(await isClosed(s.peer('b')))
+})
+
+/** This member is a standby that has just seen b as the primary, and then b's host is lost. Its lock is still there. */
+async function survivor(s = returned(LISTENS)): Promise<Scene> {
+  s.ha.recovery.rewindSource = async (server) => (server.kind === 'member' ? SILENT : s.server.rewindSource)
+  Object.assign(s.leader('b').peer('b', PRIMARY).server, { alive: true, clusterState: 'in archive recovery' })
+  assert.equal(await isClosed(s), false)
+  s.peers.clear()
+  return s
+}
+
+/** Runs a cycle every 10 s, in which this member cannot be elected. @returns whether each has found the site closed */
+async function vacantFor(s: Scene, ms: number): Promise<readonly boolean[]> {
+  const closed: boolean[] = []
+  s.leader(null).tags = { nofailover: true }
+  for (const end = s.nowMs + ms; s.nowMs < end; ) {
+    s.nowMs += 10_000
+    closed.push(await isClosed(s))
+  }
+  s.tags = {}
+  return closed
+}
+
+async function dcsAwayFor(s: Scene, ms: number): Promise<void> {
+  const load = s.ha.dcs.load.bind(s.ha.dcs)
+  s.ha.dcs.load = async () => ({ kind: 'unknown', reason: 'timeout' })
+  await s.cycle()
+  s.nowMs += ms
+  s.ha.dcs.load = load
+}
+
+test('an ordinary failover does not ask the partner, whether the lock is revoked at once or expires, and also after one failed read of the DCS', async () => {
+  for (const cycles of [0, 3]) {
+    const s = await survivor()
+    let questions = 0
+    s.ha.recovery.rewindSource = async (server) => {
+      if (server.kind !== 'member') questions++
+      return SILENT
+    }
+    for (let i = 0; i < cycles; i++, s.nowMs += 10_000) await s.cycle()
+    await dcsAwayFor(s, 1000)
+    await s.leader(null).cycle()
+    assert.deepEqual([s.did('promote'), questions], [true, 0])
+  }
+})
+
+test('a surviving standby is closed beside a promoted partner once its site has had no primary for ttl plus loop_wait', async () => {
+  const s = await survivor()
+  assert.deepEqual(await vacantFor(s, 40_000), [false, false, false, true])
+  assert.deepEqual([codes(s), s.did('stop')], [['site_replaced'], true])
+})
+
+test('a surviving standby keeps asking, and so notices a promotion that comes long after the loss', async () => {
+  const s = await survivor(refusedBy({ kind: 'in-recovery' }))
+  assert.ok(!(await vacantFor(s, 600_000)).includes(true))
+  s.server.rewindSource = returned().server.rewindSource
+  assert.deepEqual([await isClosed(s), s.did('promote')], [true, false])
+})
+
+test('a failover that takes long is not held up by a partner that hangs', async () => {
+  const s = await survivor(refusedBy(SILENT))
+  assert.ok(!(await vacantFor(s, 60_000)).includes(true))
+  unanswered(s)
+  await s.cycle()
+  assert.ok(s.did('promote'))
+})
+
+test('after an outage of the DCS, a leader key that has outlived its primary does not keep the site open, but a primary that answers does', async () => {
+  const [lost, living] = [await survivor(), (await survivor()).peer('b', PRIMARY)]
+  for (const s of [lost, living]) await dcsAwayFor(s, 21_000)
+  assert.deepEqual([await isClosed(lost), await isClosed(living)], [true, false])
+})
+
+test('a standby that has survived in a pause keeps running, and is closed when the cluster is resumed', async () => {
+  const s = (await survivor()).config({ ...PARTNER, pause: true })
+  await vacantFor(s, 60_000)
+  assert.deepEqual([s.did('stop'), await isClosed(s.config(PARTNER))], [false, true])
+})
+
+test('a new agent beside a standby that has survived is closed', async () => {
+  const s = returned().leader(null)
+  s.server.alive = true
+  assert.ok(await isClosed(s))
+})
+
+test('an agent that was frozen does not act on the answer that it had got before', async () => {
+  const s = returned()
+  const answer = unanswered(s)
+  await s.cycle()
+  await answer({ kind: 'in-recovery' })
+  s.nowMs += 600_000
+  s.ha.recovery.rewindSource = async () => s.server.rewindSource
+  assert.ok(await isClosed(s))
+})
+
+const BUSY = { ...SILENT, reason: 'sorry, too many clients already', answered: 'with an error' } as const
+
+async function isClosedAfter(s: Scene, ms: number): Promise<boolean> {
+  assert.ok(await isClosed(s))
+  s.nowMs += ms
+  return isClosed(s)
+}
+
+test('a partner that answers only with errors holds the site for as long as it does, and the site opens when it answers as a standby', async () => {
+  const s = refusedBy(BUSY)
+  assert.deepEqual([await isClosedAfter(s, 86_400_000), codes(s)], [true, ['site_held']])
+  assert.ok(s.problems.list[0]?.text.includes(BUSY.reason))
+  s.server.rewindSource = { kind: 'in-recovery' }
+  assert.deepEqual([await isClosed(s), codes(s)], [false, []])
+})
+
+test('the timeline history of a partner with full connections decides at once whether the site opens', async () => {
+  assert.equal(await isClosed(withHistory(refusedBy(BUSY), '')), false)
+  assert.ok(await isClosedAfter(withHistory(refusedBy(BUSY), '1\t0/100\tpromoted'), 86_400_000))
+})
+
+test('a partner that falls silent after an error is awaited for a minute, unless it has said that it is a primary', async () => {
+  for (const answered of ['with an error', 'as a primary'] as const) {
+    const s = refusedBy({ ...BUSY, answered })
+    assert.ok(await isClosed(s))
+    s.server.rewindSource = SILENT
+    s.ha.probes.accepts = async () => false
+    assert.equal(await isClosedAfter(s, 60_001), answered === 'as a primary')
+  }
+})
+
+test('one failing server of the partner is awaited only for a minute if another is a standby on the timeline of this site', async () => {
+  const s = withHistory(returned(LISTENS), '')
+  const historyOf = s.ha.recovery.historyOf.bind(s.ha.recovery)
+  const fails = (server: unknown): boolean => JSON.stringify(server).includes('west1')
+  s.ha.recovery.rewindSource = async (server) => (fails(server) ? BUSY : { kind: 'in-recovery' })
+  s.ha.recovery.historyOf = async (server, signal) => (fails(server) ? BUSY.reason : historyOf(server, signal))
+  assert.deepEqual([await isClosedAfter(s, 60_001), codes(s)], [false, ['partner_in_doubt']])
+})
+
+test('a surviving standby that is only held goes on serving reads, but is stopped if it is promoted by hand', async () => {
+  const s = await survivor(refusedBy(BUSY))
+  await vacantFor(s, 60_000)
+  assert.deepEqual([await isClosed(s), codes(s), s.did('stop')], [true, ['site_held'], false])
+  s.server.inRecovery = false
+  assert.deepEqual([await isClosed(s), s.did('stop')], [true, true])
+})
+
+test('partner_site.keep_open opens a site that is closed or held', async () => {
+  for (const s of [returned(), refusedBy()]) {
+    assert.ok(await isClosed(s))
+    s.config({ partner_site: { ...PARTNER.partner_site, keep_open: true } })
+    assert.deepEqual([await isClosed(s), codes(s)], [false, []])
+  }
 })

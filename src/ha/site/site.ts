@@ -1,5 +1,6 @@
 /** The two situations in which a member starts no PostgreSQL because of the partner site, closed and rejoining, and what a cycle does in each. */
 import { standDown } from '../bootstrap/directory.ts'
+import { isPrimary } from '../local-server.ts'
 import { type CycleResult, result } from '../messages.ts'
 import { type Cycle, holdsLock } from '../world.ts'
 import { type Closure, examineReturn } from './inquiry.ts'
@@ -22,10 +23,16 @@ export async function examineSite(
   return rejoinedBefore(c) && { server: 'rejoining' }
 }
 
-function keepDown(c: Cycle, { isEmpty = false, closure }: SiteDetails): Promise<boolean> {
+/** A standby that has survived goes on serving reads until the promotion is proven, because the partner may only be busy. */
+async function mayKeepRunning(c: Cycle, closure: Closure | undefined): Promise<boolean> {
+  return closure !== undefined && closure.kind !== 'closed' && !c.memory.partner.wasDown && !(await isPrimary(c))
+}
+
+async function keepDown(c: Cycle, { isEmpty = false, closure }: SiteDetails): Promise<boolean> {
   // A leader keeps its old key until the partner has answered, so that a quick restart of the site needs no election.
   const releasesLock = holdsLock(c) && closure?.kind !== 'asking'
-  return standDown(c, { releasesLock, ...((isEmpty || c.postgres.isAlive()) && { server: 'stop' }) })
+  const stops = isEmpty || (c.postgres.isAlive() && !(await mayKeepRunning(c, closure)))
+  return standDown(c, { releasesLock, ...(stops && { server: 'stop' }) })
 }
 
 export async function stayClosed(c: Cycle, facts: SiteDetails): Promise<CycleResult> {

@@ -12,7 +12,7 @@ import { endAttempt, endPromotionInPause } from '../promotion/attempt.ts'
 import { endCheckpoint } from '../promotion/first-checkpoint.ts'
 import { endComparison, forgetDivergence } from '../recovery/divergence.ts'
 import { endStartOrder } from '../recovery/start.ts'
-import { endInquiry, endRound } from '../site/inquiry.ts'
+import { endInquiry, endOrdinaryFailover, endRound } from '../site/inquiry.ts'
 import { endRejoinWait } from '../site/rejoining.ts'
 import { takeResumed } from '../view-loading.ts'
 import type { Cycle } from '../world.ts'
@@ -51,7 +51,7 @@ const LIFETIMES: readonly Lifetime[] = [
   // still have that role while its repair runs.
   { lastsWhile: (now) => now.role !== 'primary' || (now.server === 'busy' && !leads(now)), ends: [endComparison] },
   { lastsWhile: (now) => !['following', 'elected', 'standby leader'].includes(now.situation), ends: [endCheckpoint] },
-  { lastsWhile: (now) => now.situation === 'site closed', ends: [endRound] },
+  { lastsWhile: (now) => now.lock !== 'unknown', ends: [endRound, endOrdinaryFailover] },
   { lastsWhile: (now) => !now.isStandbyCluster, ends: [endInquiry] },
   // A member of a rejoining site reports that it waits, so that the other members go on without it. The report must last while its disk hangs
   // or the DCS is silent.
