@@ -119,13 +119,13 @@ export const PROBLEMS = {
     meaning:
       'The partner site was promoted while this site was away. The agent starts no PostgreSQL, which prevents split-brain.',
     remedy:
-      '[Bring the site back](topologies.md#bring-a-lost-site-back) as a standby cluster. If the promotion was only a drill, remove `partner_site` with `matriarchctl edit-config`.',
+      '[Bring the site back](topologies.md#bring-a-lost-site-back) as a standby cluster. [Opening it](topologies.md#open-a-closed-site) instead gives up every commit that the partner has taken.',
   },
   site_held: {
     meaning:
-      'This site has restarted, and cannot rule out that its partner site was promoted meanwhile. A server there refuses the login or the certificate, or is on a timeline that has left the history of this site. The agent starts no PostgreSQL, which prevents split-brain.',
+      'This site has restarted or has been without a primary, and cannot rule out that its partner site was promoted meanwhile. A server there refuses the login or the certificate, sends another error, or is on a timeline that has left the history of this site. The agent neither starts nor promotes PostgreSQL, which prevents split-brain.',
     remedy:
-      'Correct the passwords, the CA or `pg_hba`, and reload; the agent asks again in each cycle. If `matriarchctl list` in the partner site shows a standby leader, you can also [open this site](topologies.md#open-a-closed-site).',
+      'Remove the cause of the error, or correct the passwords, the CA or `pg_hba` and reload; the agent asks again in each cycle. If `matriarchctl list` in the partner site shows a standby leader, you can also [open this site](topologies.md#open-a-closed-site).',
   },
   partner_in_doubt: {
     meaning:

@@ -111,6 +111,10 @@ export const CLUSTER_KEYS: readonly Key[] = [
     host: 'PostgreSQL hosts of the other site, separated by commas. A returning site stays closed if they were promoted.',
     port: ['Their port, or one for each host.', { default: 5432, schema: { type: ['integer', 'string'] } }],
     primary_slot_name: 'Replication slot there, through which this site streams when it returns as a standby.',
+    keep_open: [
+      'With `true`, this site takes writes even if its partner was promoted, which risks split-brain. `status` warns while it is set, and `demote-cluster --rejoin` removes it.',
+      { default: false, type: 'boolean' },
+    ],
     expect_backups: [
       'With `true`, `status` warns while this site is production without backups; with `false` it says nothing. `promote-cluster` and `swap-clusters` set it to `true` if it is unset.',
       { type: 'boolean' },

@@ -1,5 +1,6 @@
 import { agentKind } from '../../cluster/agent-kind.ts'
 import type { Member } from '../../cluster/keys/member.ts'
+import { isKeptOpen, parsePartnerSite } from '../../cluster/partner-site.ts'
 import { adjustedTiming, MINIMUM_GUARDED_TIMING, MINIMUM_TIMING, TIMING_KEYS } from '../../cluster/settings/settings.ts'
 import { isObject, type JsonObject } from '../../cluster/text/json.ts'
 import { readDynamic } from '../../config/dynamic.ts'
@@ -31,7 +32,20 @@ export async function newFindings(
     ...findings(after).filter((one) => !old.has(print(one))),
     ...added.filter((name) => !existing.some((one) => one.name === name)).map(noSuchParameter),
     ...existing.filter(({ isReadOnly }) => isReadOnly).map(readOnly),
+    ...openedSite(before, after),
   ]
+}
+
+/** Names the cost of a change after which a promoted partner no longer closes this site. */
+function openedSite(before: JsonObject, after: JsonObject): readonly Finding[] {
+  const cost =
+    'this site takes writes even if its partner site was promoted. That is split-brain, and the commits of one site are then lost. To keep those of the partner, run matriarchctl demote-cluster --rejoin instead'
+  if (parsePartnerSite(before['partner_site']) && !parsePartnerSite(after['partner_site'])) {
+    const message = `without it, ${cost}. To open this site and still watch the partner, set partner_site.keep_open=true`
+    return [{ severity: 'warning', path: ['partner_site'], message }]
+  }
+  const isOpened = isKeptOpen(after) && !isKeptOpen(before)
+  return isOpened ? [{ severity: 'warning', path: ['partner_site', 'keep_open'], message: `with it, ${cost}` }] : []
 }
 
 /**

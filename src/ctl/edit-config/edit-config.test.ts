@@ -274,3 +274,11 @@ test("a ttl or retry_timeout below Patroni's minimum gets a warning as long as P
   assert.doesNotMatch(err, /loop_wait/)
   assert.equal((await testWorld({ orders: { ...mixed, 'members/db3': ours } }).run(...argv)).err, '')
 })
+
+test('edit-config warns of split-brain when a change removes partner_site or sets keep_open, and still stores it', async () => {
+  for (const change of ['=null', '.host=null', '.keep_open=true', '.port=5433']) {
+    const world = testWorld({ orders: { ...ORDERS, config: { ...CONFIG, partner_site: { host: 'west1' } } } })
+    const { code, err } = await world.run('edit-config', 'orders', '--force', '-s', `partner_site${change}`)
+    assert.deepEqual([code, world.written.length, /split-brain.*--rejoin/.test(err)], [0, 1, change !== '.port=5433'])
+  }
+})

@@ -7,6 +7,7 @@ import { type ClusterView, leaderMember } from '../../cluster/keys/view.ts'
 import {
   expectedSystem,
   type PartnerSite,
+  parsePartnerSite,
   rejoinedMembers,
   type ServerAddress,
   upgradedPartner,
@@ -161,6 +162,13 @@ export function rejoiningDocument(
       rejoined: [],
     },
   }
+}
+
+/** Undoes what has opened the site, so that it is closed after its next loss: removes `keep_open`, and restores a missing `partner_site`. */
+export function withGuardedSite(document: JsonObject, { host, port, primarySlotName }: PartnerSite): JsonObject {
+  const { keep_open: _, ...section } = sectionOf(document, 'partner_site')
+  const named = { host, port, ...(primarySlotName !== null && { primary_slot_name: primarySlotName }) }
+  return { ...document, partner_site: parsePartnerSite(section) ? section : { ...section, ...named } }
 }
 
 /**

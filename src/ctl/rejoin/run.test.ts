@@ -63,6 +63,15 @@ test('a repeated --rejoin refuses another host, port or slot than the first one 
   assert.deepEqual(world.written, [])
 })
 
+test('--rejoin restores a partner_site that was removed, and removes keep_open', async () => {
+  const partner = { host: 'west1', port: '5432' }
+  for (const config of [{ ttl: 30 }, { partner_site: { ...partner, keep_open: true } }]) {
+    const world = east({ role: 'primary' }, config)
+    await world.run(...REJOIN, '--force', '--host', 'west1')
+    assert.deepEqual((world.written[0]?.value as JsonObject | undefined)?.['partner_site'], partner)
+  }
+})
+
 const UPGRADE = {
   step: 4,
   phase: 'upgraded',

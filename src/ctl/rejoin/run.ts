@@ -30,6 +30,7 @@ import {
   rejoiningDocument,
   unnamedSiteBlockers,
   upgradedDocument,
+  withGuardedSite,
 } from './plan.ts'
 import { firstRow } from './question.ts'
 import { hostBlockers, provenCopies, proveUpgrade } from './upgraded.ts'
@@ -141,7 +142,8 @@ async function order(session: Session, group: Group, request: RejoinRequest, sit
   const aim = settings.standbyCluster ? `copy ${partner.host} anew` : `make ${cluster} a standby cluster`
   if (!force && !(await confirm(session.terminal, `Are you sure you want to ${aim}?`)))
     throw new CtlError('Aborted cluster demotion')
-  await storeConfig(session, { cluster, group: null }, document, view.config?.version ?? null)
+  const guarded = settings.standbyCluster ? document : withGuardedSite(document, partner)
+  await storeConfig(session, { cluster, group: null }, guarded, view.config?.version ?? null)
 }
 
 function upgradeAnnouncement(

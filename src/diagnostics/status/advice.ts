@@ -6,6 +6,7 @@ import type { Loss, Problem } from '../../cluster/reports/problem.ts'
 import { firstSentence, laterSentences, type ProblemReason, reasonsOf } from '../../cluster/reports/problem-reason.ts'
 import { parseBool } from '../../cluster/text/values.ts'
 import { remedyText } from '../remedy.ts'
+import { heldSiteAdvice, replacedSiteAdvice } from './closed-site.ts'
 import { commandLine } from './command-line.ts'
 import { type ClusterFacts, hearsStore, isPrimary, leaderOf } from './facts.ts'
 import { Fields } from './fields.ts'
@@ -177,33 +178,6 @@ function readOnlyAdvice({ view, scope, isOnKubernetes }: Place): Advice {
   ]
   // The setting may be intended, so `command` is `null`: a script that runs that field must not turn the setting off.
   return { ways: parseBool(parameters[READ_ONLY] ?? false) ? [edit] : elsewhere, command: null }
-}
-
-function replacedSiteAdvice({ scope }: Place): Advice {
-  const command = commandLine`matriarchctl demote-cluster ${scope} --rejoin`
-  return {
-    ways: [
-      way('edit_config', 'If the promotion was only a drill, remove partner_site with matriarchctl edit-config.'),
-      way('rejoin_site', 'Otherwise make this site a standby cluster, which keeps its old data.', { command }),
-    ],
-    command,
-  }
-}
-
-/** The agent cannot tell whether the partner site was promoted, so neither opening this site nor rejoining it is advised outright. */
-function heldSiteAdvice({ scope }: Place): Advice {
-  const open = commandLine`matriarchctl edit-config ${scope} --set partner_site=null`
-  const rejoin = commandLine`matriarchctl demote-cluster ${scope} --rejoin`
-  return {
-    ways: [
-      way('repair', 'If a login or certificate is refused, correct the passwords, the CA or pg_hba, and reload.'),
-      way(
-        'edit_config',
-        `Or run matriarchctl list in the partner site. If that is a standby cluster, open this site with ${open}, and put partner_site back afterwards.`,
-      ),
-      way('rejoin_site', `If it was promoted, run ${rejoin}, which needs a working login.`),
-    ],
-  }
 }
 
 function reinitCommand({ scope }: Place, member: string): string {

@@ -86,6 +86,17 @@ const CASES: Readonly<Record<string, readonly [scene: Scene, said: string]>> = {
     { members: { n3: leader({}, { holds_lock: false }) } },
     'two-primaries: n1 and n3 take writes. n1 has the lock: stop n3.',
   ],
+  'the partner site has a primary too': [
+    {
+      members: {
+        n1: leader(
+          {},
+          { other_site: { role: 'primary', leader: 'west1:5432', fault: { cause: 'two_primaries', lasting: true } } },
+        ),
+      },
+    },
+    'two-primaries: n1 takes writes, and so does west1:5432 in the partner site: see below.',
+  ],
   'the server of the leader does not run yet, or no longer': [
     { members: { n1: STARTED } },
     'not-writable: n1 has the lock, and its PostgreSQL is not up: starting.',
@@ -835,6 +846,34 @@ test('in a pause the advice for a stopped server says that the agent will not st
     'The agent does not start it while the cluster is paused. Start it unless you are working on its data: matriarchctl restart orders n3',
   )
   assert.equal(stateOf(factsOf({ fit: [] })).problems[0]?.todo, 'If the leader is lost, there is no primary.')
+})
+
+test('a closed site is advised to rejoin before it is advised to open, and both ways name what they lose', () => {
+  for (const code of ['site_replaced', 'site_held']) {
+    const closed = replica({ state: 'stopped', xlog: null, problems: [{ code, text: 'x' }] })
+    const { problems } = stateOf(factsOf({ members: { n1: closed, n2: closed, n3: closed } }))
+    const [rejoin, open] = problems.find((one) => one.code === code)?.ways.slice(code === 'site_held' ? 1 : 0) ?? []
+    assert.match(`${rejoin?.command}: ${rejoin?.loses?.what}`, /--rejoin: the commits that only this site has/)
+    assert.match(`${open?.command}: ${open?.loses?.what}`, /keep_open=true: every commit that the partner site/)
+  }
+})
+
+test('partner_site.keep_open is a warning, and the slot of a second site without partner_site is a note', () => {
+  const slots = { other_site: { type: 'physical' } }
+  const configs: JsonObject[] = [
+    { partner_site: { host: 'w', keep_open: true } },
+    { slots },
+    { slots, partner_site: { host: 'w' } },
+    {},
+  ]
+  assert.deepEqual(
+    configs.map(
+      (config) =>
+        stateOf(factsOf({ config, keys: { config } })).problems.find(({ reason }) => reason === 'site_unguarded')
+          ?.severity,
+    ),
+    ['warning', 'note', undefined, undefined],
+  )
 })
 
 describe('the built-in Raft', () => {

@@ -9,6 +9,7 @@ import { bytesText, namesText, spanText } from '../../cluster/text/quantities.ts
 import { quoteLiteral } from '../../cluster/text/sql.ts'
 import { adviceOn, logCommand, strictModeAdvice } from './advice.ts'
 import { byCause } from './causes.ts'
+import { unguardedSite } from './closed-site.ts'
 import { commandLine } from './command-line.ts'
 import { localCommitText } from './commit-safety.ts'
 import { diskProblems } from './disks.ts'
@@ -147,6 +148,7 @@ const CLUSTER_CHECKS: readonly ClusterCheck[] = [
     listedCommonProblems(facts).map((one): Found => ({ ...one, severity: 'error', ...adviceOn(one, facts, null) })),
   fastFailoverNotArmed,
   otherSiteProblem,
+  unguardedSite,
   missingSiteBackups,
   silentStore,
   absentVoters,

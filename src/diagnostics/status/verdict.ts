@@ -54,6 +54,11 @@ export const VERDICT_RULES: readonly VerdictRule[] = [
       return say('two-primaries', `${namesText(primaries)} take writes. ${todo}`)
     },
   },
+  ofLeader('the partner site has a primary too', ({ name, report: { otherSite } }) =>
+    otherSite?.fault?.cause === 'two_primaries' && otherSite.fault.isLasting
+      ? say('two-primaries', `${name} takes writes, and so does ${otherSite.leader} in the partner site: see below.`)
+      : null,
+  ),
   ofLeader('the server of the leader does not run yet, or no longer', ({ name, report }) =>
     report.state === 'running' || report.state === 'unknown'
       ? null

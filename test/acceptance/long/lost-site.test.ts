@@ -332,7 +332,7 @@ told(
     await haveRows(west, '1,2,3,4,5')
     assertSucceeded(await ctl(west, ['promote-cluster', '--force']))
     await (await west.writable(LIMIT_MS)).sql('INSERT INTO t VALUES (6)')
-    await shows(east, /other site west has a primary too/, 1)
+    await shows(east, /other site west has a primary too/, 2)
     const former = await east.writable(LIMIT_MS)
     await former.stop(LIMIT_MS)
     await former.start()
