@@ -7,14 +7,14 @@
  */
 import { viewFromKeys } from '../../../src/cluster/keys/view.ts'
 import { closesSite } from '../../../src/cluster/reports/member-problem.ts'
-import { isObject, type JsonObject } from '../../../src/cluster/text/json.ts'
+import { isObject } from '../../../src/cluster/text/json.ts'
 import type { Violation } from '../checks/violations.ts'
 import { holderOf } from '../faults/fault.ts'
 import { bootHost, crashHost, killAgent } from '../faults/processes.ts'
 import { includes } from '../pg/wal.ts'
 import type { Host } from '../world/host.ts'
 import type { World } from '../world/world.ts'
-import { editConfig, hostsOf, serversOf, TwoSites } from './two-sites.ts'
+import { editConfig, hostsOf, serversOf, TwoSites, without } from './two-sites.ts'
 
 /** The moments at which a test can inspect the sites through `watch`. No new fault begins during that call, but a crashed host may boot. */
 export type Step = 'healthy' | 'held' | 'lost' | 'promoted' | 'returned' | 'rejoined'
@@ -375,10 +375,6 @@ const reports =
   (wanted: string) =>
   ({ agent }: Host): boolean =>
     agent?.ha.problems.list.some(({ code }) => code === wanted) === true
-
-function without(key: string): (document: JsonObject) => JsonObject {
-  return (document) => Object.fromEntries(Object.entries(document).filter(([name]) => name !== key))
-}
 
 function isStandbyCluster({ store }: World): boolean {
   return viewFromKeys(store.tree.keys).config?.document['standby_cluster'] !== undefined

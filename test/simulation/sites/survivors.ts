@@ -7,7 +7,7 @@ import { holderOf } from '../faults/fault.ts'
 import { bootHost, crashHost, freezeHost, killAgent, release } from '../faults/processes.ts'
 import { STORE } from '../store/service.ts'
 import type { Host } from '../world/host.ts'
-import { editConfig, hostsOf, TwoSites } from './two-sites.ts'
+import { editConfig, hostsOf, TwoSites, without } from './two-sites.ts'
 
 const HEALING_MS = 400_000
 const FATES = ['lost', 'lost', 'whole', 'whole', 'server', 'agent', 'frozen'] as const
@@ -56,7 +56,7 @@ export async function loseSitePartly(
   if (isLost) {
     if (partner === 'silent') for (const host of hostsOf(west)) freezeHost({ world: west, rng }, host)
     if (partner === 'promoted') {
-      editConfig(west, ({ standby_cluster: _, ...document }) => document)
+      editConfig(west, without('standby_cluster'))
       await until('a promoted partner', () => hasPrimary(west))
     }
     for (const repair of repairs) east.scheduler.after(rng.chance(0.5) ? 0 : rng.between(0, 40_000), repair)

@@ -111,3 +111,7 @@ export function editConfig(site: World, edit: (document: JsonObject) => JsonObje
   const { tree } = site.store
   tree.put(KEYS.config, printJson(edit(viewFromKeys(tree.keys).config?.document ?? {})), null, null)
 }
+
+export function without(key: string): (document: JsonObject) => JsonObject {
+  return (document) => Object.fromEntries(Object.entries(document).filter(([name]) => name !== key))
+}
