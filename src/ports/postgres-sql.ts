@@ -23,8 +23,8 @@ export interface ServerSql {
   /** Resumes a replay that the server has paused because its settings are lower than the primary's. One that a DBA has paused stays paused. */
   resumeReplay(signal: AbortSignal): Promise<void>
   /**
-   * Terminates the sessions that block WAL replay.
-   * @param when with `always`, a paused replay is resumed too; with `unless raised`, nothing is done if `max_standby_streaming_delay` is -1 or above
+   * Terminates the sessions that block WAL replay. An archive command that has blocked it for seconds is killed too, whatever `when` says.
+   * @param when with `always`, a paused replay is resumed too; with `unless raised`, no session ends if `max_standby_streaming_delay` is -1 or above
    * its default
    * @returns the process IDs of those sessions
    */

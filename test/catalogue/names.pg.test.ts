@@ -28,6 +28,8 @@ const COMPARED = comparedNames('src')
 /** The names that not every version has, with the first and the last version that does. The product must do without them elsewhere. */
 const ONLY_IN: Partial<Record<KindName, Readonly<Record<string, readonly [first: number, last?: number]>>>> = {
   'wait event': {
+    ArchiveCleanupCommand: [15],
+    ArchiveCommand: [15],
     BufferPin: [12, 18],
     BufferCleanup: [19],
     ProcSignalBarrier: [13],
@@ -38,7 +40,7 @@ const ONLY_IN: Partial<Record<KindName, Readonly<Record<string, readonly [first:
     SyncRepLock: [12, 12],
     walwritelock: [12, 12],
   },
-  'backend type': { 'io worker': [18], slotsync: [17] },
+  'backend type': { archiver: [14], 'io worker': [18], slotsync: [17] },
   'session state': { starting: [18] },
   'slot WAL status': { reserved: [13], lost: [13] },
   setting: {

@@ -16,6 +16,7 @@ import { CONTROL_FILE_MINIMA } from '../configuration/control-file-minima.ts'
 import type { Context } from '../context.ts'
 import { readControlData } from '../control-data.ts'
 import { SyncEnforcement } from '../core/sync-enforcement.ts'
+import { BARRIER_HOLDERS, BarrierHolders } from '../monitoring/barrier-holders.ts'
 import { COMMIT_SETTINGS, readCommitSettings } from '../monitoring/commit-settings.ts'
 import { OPEN_TRANSACTIONS, observationQuery, readObservation, readTransaction } from '../monitoring/observation.ts'
 import {
@@ -94,6 +95,7 @@ export class SqlSessions implements ServerSql {
   readonly logins: Logins
   readonly #forks: Forks
   readonly #enforcement = new SyncEnforcement(processStat)
+  readonly #barrierHolders = new BarrierHolders()
   readonly #walAge = new WalAge()
   /** Aborted when the login check that is under way ends. */
   #loginCheck: AbortController | null = null
@@ -413,6 +415,9 @@ export class SqlSessions implements ServerSql {
     this.#complain('Could not terminate the sessions that block WAL replay', outcome, signal)
     const ended = outcome.kind === 'rows' ? outcome.rows.filter((row) => row['terminated']) : []
     if (ended[0]) void wakeStartup(Number(ended[0]['startup']), this.#server, this.#context.clock)
+    const holders = await this.query(BARRIER_HOLDERS, [], signal)
+    this.#complain('Could not find the processes that block WAL replay', holders, signal)
+    if (holders.kind === 'rows') this.#barrierHolders.free(holders.rows, this.#server, this.#context)
     return ended.map((row) => Number(row['pid']))
   }
 

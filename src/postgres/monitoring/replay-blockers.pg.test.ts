@@ -123,3 +123,26 @@ test('clients that are silent in the middle of a login or of a result do not hol
     for (const socket of [login, reader.connection.stream, idle.connection.stream]) socket.destroy()
   }
 })
+
+test('a promotion terminates no login in its first 2 s', async () => {
+  await leaveRoot()
+  const standby = await herd.replicaOf(await herd.primary(), 'node-2')
+  const since = performance.now()
+  const login = connect(standby.port, '127.0.0.1').on('error', () => {})
+  try {
+    const user = standby.config().postgresql.superuser.username
+    const startup = Buffer.from(`\0\0\0\0\0\x03\0\0user\0${user}\0\0`, 'latin1')
+    startup.writeInt32BE(startup.length)
+    login.write(startup)
+    await once(login, 'data')
+    await standby.ask('SELECT pg_promote(false)')
+    const isPromoted = async (): Promise<boolean> => {
+      const ended = await standby.sql.unblockReplay(never, 'always')
+      if (performance.now() - since < 2000) assert.deepEqual(ended, [])
+      return (await standby.ask('SELECT pg_is_in_recovery()')) === false
+    }
+    await until(isPromoted, 'the promotion ends', 30_000)
+  } finally {
+    login.destroy()
+  }
+})

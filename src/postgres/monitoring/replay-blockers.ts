@@ -11,14 +11,14 @@ const WAKE_AFTER_MS = [20, 80, 200]
  * Version 19 has renamed the wait for a pinned buffer. pg_blocking_pids() knows nothing of the startup process.
  *
  * From 19 on a promotion ends with a barrier, which every process has to accept. A process does not accept it while it waits for a silent client,
- * in the middle of a login or with a result that the client does not read.
+ * in the middle of a login or with a result that the client does not read. A fresh login is spared, because it will probably end by itself.
  */
 export const TERMINATE_REPLAY_BLOCKERS = `SELECT a.pid, s.pid AS startup, pg_catalog.pg_terminate_backend(a.pid) AS terminated
 FROM pg_catalog.pg_stat_activity s, pg_catalog.pg_stat_activity a
 WHERE s.backend_type = 'startup' AND a.pid <> pg_catalog.pg_backend_pid()
   AND CASE
     WHEN s.wait_event = 'ProcSignalBarrier' THEN a.backend_type IN ('client backend', 'walsender')
-      AND (a.state = 'starting' OR a.wait_event = 'ClientWrite')
+      AND ((a.state = 'starting' AND a.backend_start < pg_catalog.now() - interval '2 s') OR a.wait_event = 'ClientWrite')
     WHEN a.backend_type <> 'client backend' THEN false
     WHEN s.wait_event_type = 'Lock' THEN a.pid IN (
       SELECT held.pid FROM pg_catalog.pg_locks held JOIN pg_catalog.pg_locks wanted USING (locktype, database, relation)
