@@ -8,7 +8,7 @@ import { dropStaleWait } from './current-wait.ts'
 import { beginCycle } from './local-server.ts'
 import { publishMember } from './member-key.ts'
 import { type CycleResult, result } from './messages.ts'
-import { beginProgressWatch, watchProgress } from './progress/watch.ts'
+import { beginProgressWatch, mustLetLockExpire, watchProgress } from './progress/watch.ts'
 import { settleWalOnDisk } from './recovery/start.ts'
 import { DUTIES } from './situation/duties.ts'
 import { endExpiredState } from './situation/lifetimes.ts'
@@ -55,7 +55,7 @@ async function cycle(ha: Ha, signal: AbortSignal): Promise<CycleResult> {
   beginProgressWatch(ha)
   const view = await loadView(ha, signal)
   const c = newCycle(ha, view ?? EMPTY_VIEW, signal)
-  if (!view) {
+  if (!view || mustLetLockExpire(ha)) {
     const outcome = await doDuty(c, await surveyOutage(c))
     await watchProgress({ ...ha, signal })
     return outcome

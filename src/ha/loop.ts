@@ -7,7 +7,7 @@ import type { StoreEvent } from '../ports/dcs.ts'
 import { runCycle } from './cycle.ts'
 import { isLeader } from './lock/lease.ts'
 import { type CycleResult, isHeartbeat } from './messages.ts'
-import { watchDiskBetweenCycles } from './progress/quick-stall.ts'
+import { quickStallLimitMs, watchDisk } from './progress/quick-stall.ts'
 import { archiveFacts } from './retention/archive-need.ts'
 import type { Ha } from './world.ts'
 
@@ -16,7 +16,7 @@ const STARTING_LOOK_MS = 250
 /** Followers run their cycle a moment after the leader, so that they read what it has just written. */
 const FOLLOWER_DELAY_MS = 500
 
-type Sleeper = Pick<Ha, 'name' | 'memory' | 'clock' | 'log' | 'sql' | 'probes' | 'wake'>
+type Sleeper = Pick<Ha, 'name' | 'memory' | 'clock' | 'log'>
 
 export interface LoopHooks {
   /** Carries out a requested reload. */
@@ -35,6 +35,7 @@ export class Loop {
   /** How long the running cycle was delayed on purpose after `nextRunAt`. */
   #delayMs = 0
   #ranForProblems = false
+  #diskWatch: Promise<void> | null = null
   #wakeSleeper: (() => void) | null = null
 
   /** Runs the next cycle now, or at once after the one that is running. */
@@ -62,6 +63,7 @@ export class Loop {
         const published = ha.problems.list
         await attempt(ha, () => hooks.afterCycle(result))
         this.#publishSoon(ha.problems.list !== published)
+        this.#watchDisk(ha, signal)
         await this.#wait(ha, result, signal)
       }
       return 0
@@ -77,6 +79,13 @@ export class Loop {
   #publishSoon(hasNewProblems: boolean): void {
     this.#ranForProblems = hasNewProblems && !this.#ranForProblems
     if (this.#ranForProblems) this.wake()
+  }
+
+  #watchDisk(ha: Sleeper & Pick<Ha, 'sql' | 'probes' | 'wake'>, signal: AbortSignal): void {
+    if (quickStallLimitMs(ha) === null) return
+    this.#diskWatch ??= attempt(ha, () => watchDisk(ha, signal)).then(() => {
+      this.#diskWatch = null
+    })
   }
 
   async #wait(
@@ -114,7 +123,6 @@ export class Loop {
     const end = (): void => awake.abort()
     this.#wakeSleeper = end
     signal.addEventListener('abort', end, { once: true })
-    void attempt(ha, () => watchDiskBetweenCycles(ha, awake.signal, signal))
     await ha.clock.sleep(ms, awake.signal)
     end()
     signal.removeEventListener('abort', end)

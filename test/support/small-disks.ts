@@ -20,6 +20,8 @@ interface SmallDisks {
   readonly members?: readonly string[]
   readonly dcs?: ConfigDocument
   readonly parameters?: ConfigDocument
+  /** Each disk also holds its member's Raft log. */
+  readonly hasRaftLogs?: boolean
 }
 
 /** The dynamic configuration of `matriarch init --replication quorum --fast-failover`, without its access rules, which need TLS. */
@@ -43,7 +45,7 @@ function quickStart(parameters: ConfigDocument): ConfigDocument {
  * `loop_wait` are scaled to these disks, which fill within ten seconds.
  */
 export async function onSmallDisks(
-  { members = ['n1', 'n2', 'n3'], dcs, parameters }: SmallDisks,
+  { members = ['n1', 'n2', 'n3'], dcs, parameters, hasRaftLogs }: SmallDisks,
   use: (cluster: Cluster, diskOf: (member: Member) => Disk) => Promise<void>,
 ): Promise<void> {
   const small = { shared_buffers: '16MB', max_wal_size: '64MB', min_wal_size: '32MB', wal_keep_size: '32MB' }
@@ -63,6 +65,10 @@ export async function onSmallDisks(
       mkdirSync(dirname(dataDir), { recursive: true })
       disks.push(await Disk.mount(dirname(dataDir), DISK_MB))
       giveTo(serverUser(), dirname(dataDir), folder)
+    }
+    for (const member of hasRaftLogs ? cluster.members : []) {
+      Object.assign(member.config['raft'] as object, { data_dir: dirname(member.dataDir) })
+      member.writeConfig()
     }
     await cluster.bootstrap(DISK_LIMIT_MS)
     await use(cluster, (member) => disks[cluster.members.indexOf(member)] ?? assert.fail(`${member.name} has no disk`))

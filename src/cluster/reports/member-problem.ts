@@ -213,7 +213,8 @@ export const PROBLEMS = {
       'Bring the member back. It catches up from the archive, or needs a [new copy](#before-you-reinitialize). The problem ends when it streams, or its slot expires.',
   },
   raft_storage: {
-    meaning: 'The built-in Raft cannot write its log, so this member neither votes nor holds the lock.',
+    meaning:
+      'The built-in Raft cannot write its log, so this member neither votes nor takes the lock. A leader keeps the lock only if the write hangs and PostgreSQL still works.',
     remedy:
       'Free up space on the disk of `raft.data_dir`; the member then rejoins by itself. After another error, repair the disk and restart the agent.',
   },

@@ -12,7 +12,7 @@ import { START_PAUSE_MS, type StartOutcome, type StoreDeps } from '../tree/store
 import type { RaftOptions } from './options.ts'
 
 /** The copy of the keys that a member has. */
-export interface LocalKeys {
+export interface LocalKeys extends Pick<RaftNode, 'isLogLate' | 'readDespiteLog'> {
   /** The index of the last log entry in the copy. */
   readonly index: number
   get(key: string): KeyValue | null
@@ -75,11 +75,10 @@ export class MemberBackend implements Backend {
       {
         ...this.#deps,
         onOutsiders: (addresses) => this.#reportOutsiders(addresses),
-        onStorage: (problem) =>
-          void this.#deps.problems?.report(
-            'raft_storage',
-            problem && `it can neither vote nor hold the lock, its Raft log fails: ${problem}`,
-          ),
+        onStorage: (problem) => {
+          const effect = `it can neither vote nor ${this.#node?.isLogLate ? 'take' : 'hold'} the lock`
+          this.#deps.problems?.report('raft_storage', problem && `${effect}, its Raft log fails: ${problem}`)
+        },
       },
     )
     if (started.kind === 'impossible') return { kind: 'fatal', text: started.text }
@@ -142,6 +141,10 @@ export function localKeys(node: RaftNode): LocalKeys {
     get index() {
       return node.replica.kvs.index
     },
+    get isLogLate() {
+      return node.isLogLate
+    },
+    readDespiteLog: (prefix, budget) => node.readDespiteLog(prefix, budget),
     get: (key) => node.replica.kvs.get(key),
     withPrefix: (prefix) => node.replica.kvs.withPrefix(prefix),
     whenCurrent: (budget) => node.whenCurrent(budget),

@@ -23,6 +23,7 @@ async function member() {
       return group.applied
     },
     whenCurrent: async () => (group.isDiskHung ? HANGS : ((group.applied = group.index), null)),
+    get: () => null,
     onChange: () => () => {},
     onReturn: () => () => {},
   }
@@ -42,7 +43,7 @@ async function member() {
   }
 }
 
-test('a member whose Raft log hangs renews its lease at most once more, and goes on when the disk is back', async () => {
+test('a member whose Raft log hangs before its copy shows the lock renews its lease at most once more, and goes on when the disk is back', async () => {
   const { group, renew, publish } = await member()
   group.isDiskHung = true
   assert.equal((await renew()).kind, 'kept')

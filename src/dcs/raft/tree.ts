@@ -9,7 +9,7 @@ import type { KeyChange, KeyValue } from '../../raft/kv/history.ts'
 import { eventOf } from '../tree/events.ts'
 import type { StartOutcome, StoreDeps, StoreIdentity } from '../tree/store.ts'
 import type { Condition, Held, KeepOutcome, Keys, Tree, Write, WriteOutcome } from '../tree/tree.ts'
-import type { Backend } from './backend.ts'
+import type { Backend, LocalKeys } from './backend.ts'
 
 const EVERYTHING: readonly StoreEvent[] = ['leader', 'config', 'failover', 'status', 'sync', 'members', 'initialize']
 
@@ -17,6 +17,9 @@ const EVERYTHING: readonly StoreEvent[] = ['leader', 'config', 'failover', 'stat
  * The tree of keys on the embedded Raft (spec dcs.md 3.8). A member has all keys itself. Before each read the Raft leader confirms that
  * they are current, so a member that is cut off notices that. Each change of a key that is bound to this member's lease prolongs the lease
  * in the same step.
+ *
+ * The holder of the leader lock reads at the Raft leader while its own log is late. That log often shares the disk of PostgreSQL, and the agent
+ * needs the DCS to hand the lock over. Any other member waits for its log, so that a member with a hung disk wins no election.
  */
 export class RaftTree implements Tree {
   readonly atomic = 'tree'
@@ -44,7 +47,10 @@ export class RaftTree implements Tree {
 
   get copy(): Keys | null {
     const { local } = this.#backend
-    if (!local || local.index < this.#written) return null
+    return !local || local.isLogLate || local.index < this.#written ? null : this.#keysIn(local)
+  }
+
+  #keysIn(local: LocalKeys): Keys {
     const { index } = local
     if (this.#keys?.index !== index) this.#keys = { index, keys: this.#read(local.withPrefix(this.#identity.prefix)) }
     return this.#keys.keys
@@ -72,10 +78,20 @@ export class RaftTree implements Tree {
   async read(budget: Budget): Promise<StoreOutcome<Keys>> {
     const { local } = this.#backend
     if (!local) return this.readAll(budget)
-    const trouble = await local.whenCurrent(budget)
-    const { copy } = this
-    if (trouble !== null || !copy) return { kind: 'unknown', reason: trouble ?? 'raft: the copy lags behind' }
-    return { kind: 'done', value: copy }
+    const written = this.#written
+    if (this.#hasLockIn(local)) {
+      const read = await local.readDespiteLog(this.#identity.prefix, budget)
+      if (read.kind !== 'current') return read.kind === 'keys' ? { kind: 'done', value: this.#read(read.keys) } : read
+    } else {
+      const trouble = await local.whenCurrent(budget)
+      if (trouble !== null) return { kind: 'unknown', reason: trouble }
+    }
+    if (local.index < written) return { kind: 'unknown', reason: 'raft: the copy lags behind' }
+    return { kind: 'done', value: this.#keysIn(local) }
+  }
+
+  #hasLockIn(local: LocalKeys): boolean {
+    return this.#lease !== null && local.get(this.#identity.prefix + KEYS.leader)?.lease === this.#lease
   }
 
   async readAll(budget: Budget): Promise<StoreOutcome<Keys>> {
@@ -158,10 +174,11 @@ export class RaftTree implements Tree {
   /** @returns the version of what was written; `null`: no branch had its conditions fulfilled */
   async #transact(branches: readonly Branch[], renews: boolean, budget: Budget): Promise<Transacted> {
     if (!this.#requests) return { kind: 'unknown', reason: 'raft: not started' }
-    // The group commits the writes of a member whose own Raft log hangs, but that member can no longer read. If it went on renewing its lease, it
-    // would keep the leader lock long after it has stopped PostgreSQL.
+    // The group commits the writes of a member whose own Raft log hangs, but without the lock in its copy that member can no longer read. If it
+    // went on renewing its lease, it could keep a lock that it has only just taken, and cannot use.
     const { local } = this.#backend
-    const lag = renews && local && local.index < this.#written ? await local.whenCurrent(budget) : null
+    const mustCatchUp = renews && local && local.index < this.#written && !this.#hasLockIn(local)
+    const lag = mustCatchUp ? await local.whenCurrent(budget) : null
     if (lag !== null) return { kind: 'unknown', reason: lag }
     // The time is taken before the request is sent, so that this member never counts on the lease for longer than the Raft group grants it.
     const term: Lease = { sentAt: this.#deps.clock.now(), lastsMs: this.#timing.ttlMs }

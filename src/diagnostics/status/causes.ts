@@ -68,6 +68,7 @@ const CAUSES: Readonly<Partial<Record<StatusCode, Causes>>> = {
   suspended: { own: ['not_responding'] },
   no_stream: { own: [...CANNOT_FOLLOW, 'cannot_start', 'wal_incomplete'] },
   lagging: { own: [...CANNOT_FOLLOW, 'no_stream'] },
+  raft_storage: { own: ['disk_stalled'] },
   raft_disk_space: { own: ['raft_storage'] },
   disk_full: { own: ['unarchived_wal', 'retained_wal', 'checkpoint_wal'] },
   checkpoint_wal: { any: ['unarchived_wal'] },

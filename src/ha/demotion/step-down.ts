@@ -61,6 +61,7 @@ const REASONS = {
   },
   stalled: { mode: 'immediate', ends: 'any' },
   'disk hangs': { mode: 'immediate', ends: 'any', seemsHung: true },
+  'stalled without the DCS': { mode: 'immediate-nolock', ends: 'any', seemsHung: true },
   'fence cannot be activated': { mode: 'immediate' },
   'lock not held': { mode: 'immediate-nolock' },
   'lock lost while starting': {

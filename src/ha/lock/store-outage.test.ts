@@ -11,3 +11,15 @@ test('a problem that begins during a DCS outage is recorded in the journal, alth
   const noted = record.mock.calls.map((call) => call.arguments[0]).find(({ what }) => what === 'problems')
   assert.deepEqual(noted?.detail, { texts: ['no space left'], codes: ['raft_storage'] })
 })
+
+test('with a hung Raft log a running primary renews its lease, but the leader of a standby cluster lets it expire', async () => {
+  const renews = async (scene: Scene, problem: string | null): Promise<boolean> => {
+    scene.problems.report('raft_storage', problem)
+    await scene.cycle()
+    return scene.did('renew')
+  }
+  const standbyLeader = (): Scene => new Scene().config({ standby_cluster: { host: 'far' } }).leader('a')
+  assert.equal(await renews(new Scene().primary(), 'a write hangs'), true)
+  assert.equal(await renews(standbyLeader(), null), true)
+  assert.equal(await renews(standbyLeader(), 'a write hangs'), false)
+})

@@ -4,10 +4,12 @@
  * Invariant: outside a pause, a primary takes writes only while no other member can get the lock. That is so while its lease runs,
  * and while every other member has promised to wait (failsafe mode). Without either, it stops before the lease ends.
  */
+import { maxLsn } from '../../cluster/wal/lsn.ts'
 import { stepDown } from '../demotion/step-down.ts'
 import { learnTimeline, observation, type ServerScope } from '../local-server.ts'
 import { tellProblems } from '../member-key.ts'
 import { type CycleResult, result } from '../messages.ts'
+import { endStalledPrimary } from '../progress/stalled-primary.ts'
 import { testDiskDuringOutage } from '../progress/watch.ts'
 import { syncSlotsWithoutStore } from '../retention/slots.ts'
 import type { StoreReader } from '../view-loading.ts'
@@ -44,6 +46,21 @@ export async function awaitDcs(c: Waiter): Promise<CycleResult> {
     await syncSlotsWithoutStore(c)
   }
   return result('store-inaccessible')
+}
+
+/**
+ * Failsafe consent has no end, so a primary that leads by it applies the stall rule too, with the last view that it has read. It cannot release
+ * the lock: the others elect a leader when their promises have expired.
+ */
+export async function endStallWithoutDcs(c: Cycle): Promise<CycleResult | null> {
+  const { store, progress, position } = c.memory
+  const last = store.lockedView
+  if (!c.settings.failsafeMode || last === null || progress.stalls.length === 0) return null
+  // The position in the DCS is as old as the outage, and would hide how far the standbys lag.
+  const status = { ...last.status, lastLsn: maxLsn(last.status.lastLsn, position.lsn) }
+  const ended = await endStalledPrimary({ ...c, view: { ...last, status } })
+  if (ended) forgetFailsafe(c)
+  return ended
 }
 
 export async function leadByConsent(

@@ -9,7 +9,8 @@ import { isSyncLeader } from '../../cluster/keys/sync-state.ts'
 import type { Observation } from '../../ports/postgres-sql.ts'
 import { isSyncActive } from '../sync/active.ts'
 import type { Ha } from '../world.ts'
-import { needsDisk, seenIn } from './signals.ts'
+import { needsDisk, type Standstill, seenIn } from './signals.ts'
+import { noteDiskWait } from './watch.ts'
 
 export const QUICK_LOOK_MS = 1000
 /** A working disk flushes WAL, or completes a test write, within this time. A slower disk only causes an extra cycle. */
@@ -24,30 +25,16 @@ export function quickStallLimitMs({ name, memory }: Pick<Ha, 'name' | 'memory'>)
 }
 
 /**
- * Whether commits wait for a synchronous standby. This goes by the server's default, although any single session may still set
- * `synchronous_commit` to `local`.
- */
-export function hasSynchronousCommits({
-  inRecovery,
-  synchronousStandbyNames,
-  synchronousCommit,
-}: Observation): boolean {
-  return !inRecovery && synchronousStandbyNames !== '' && !['off', 'local'].includes(synchronousCommit)
-}
-
-/**
  * Wakes the loop while a test write is late, because `loop_wait` may be longer than the whole stall timeout. It does not use the DCS, and leaves
- * all decisions to the cycle.
- * @param asleep aborts when the next cycle begins
- * @param signal cancels the queries. They do not use `asleep`, because cancelling a query closes its connection.
+ * all decisions to the cycle. It also runs during a cycle, which may wait for a Raft log on the same disk, and ends when the short timeout no
+ * longer applies.
  */
-export async function watchDiskBetweenCycles(
+export async function watchDisk(
   ha: Pick<Ha, 'name' | 'memory' | 'clock' | 'sql' | 'probes' | 'wake'>,
-  asleep: AbortSignal,
   signal: AbortSignal,
 ): Promise<void> {
   const { clock, sql, probes } = ha
-  const pause = (ms: number): Promise<boolean> => clock.sleep(ms, asleep).then(() => !asleep.aborted)
+  const pause = (ms: number): Promise<boolean> => clock.sleep(ms, signal).then(() => !signal.aborted)
   let open: Promise<Observation | null> | null = null
   // The query may wait for the disk too. A second one would queue behind it, and delay the health checks on that connection.
   const look = (): Promise<Observation | null> => {
@@ -57,19 +44,23 @@ export async function watchDiskBetweenCycles(
     })
     return Promise.race([open, pause(SUSPECT_MS).then(() => null)])
   }
-  const standsStill = async (): Promise<boolean> => {
+  const standstill = async (): Promise<Standstill | null> => {
     const first = await look()
-    if (first === null) return true
-    if (!needsDisk(first) || !(await pause(SUSPECT_MS))) return false
+    const since = clock.now()
+    if (first === null) return { mark: '', since }
+    if (!needsDisk(first) || !(await pause(SUSPECT_MS))) return null
     const second = await look()
-    return second === null || (needsDisk(second) && second.primaryLsn === first.primaryLsn)
+    const standsStill = second === null || (needsDisk(second) && second.primaryLsn === first.primaryLsn)
+    return standsStill ? { mark: String(first.primaryLsn), since } : null
   }
-  while (quickStallLimitMs(ha) !== null && (await pause(QUICK_LOOK_MS))) {
+  while ((await pause(QUICK_LOOK_MS)) && quickStallLimitMs(ha) !== null) {
     if (!probes.isDiskTestPending()) {
-      if (!(await standsStill()) || asleep.aborted) continue
+      const still = await standstill()
+      if (still === null) continue
       probes.testDisk()
-      if (!(await pause(SUSPECT_MS))) return
+      if (!(await pause(SUSPECT_MS)) || !probes.isDiskTestPending()) continue
+      noteDiskWait(ha.memory, still)
     }
-    if (probes.isDiskTestPending()) return ha.wake()
+    ha.wake()
   }
 }

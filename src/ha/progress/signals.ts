@@ -118,6 +118,18 @@ export function nextSignals(before: Signals, sample: Sample): Signals {
   }
 }
 
+/**
+ * Whether commits wait for a synchronous standby. This goes by the server's default, although any single session may still set
+ * `synchronous_commit` to `local`.
+ */
+export function hasSynchronousCommits({
+  inRecovery,
+  synchronousStandbyNames,
+  synchronousCommit,
+}: Observation): boolean {
+  return !inRecovery && synchronousStandbyNames !== '' && !['off', 'local'].includes(synchronousCommit)
+}
+
 /** Whether a primary has work that waits for its disk. */
 export function needsDisk(seen: Observation): boolean {
   return hasUnflushedWal(seen) || seen.commitsWaitFor === 'disk' || seen.activity?.waitsForIo === true

@@ -50,7 +50,7 @@ class Primary {
   loginFault: LoginFailure['fault'] | null = null
   login: LoginFailure | undefined
   refusal: ObservationOutcome | null = null
-  peers: Record<ProbeQuestion, ProbeAnswer> = { leader: 'passed', candidate: 'passed' }
+  peers: Record<ProbeQuestion, ProbeAnswer> = { leader: 'passed', candidate: 'passed', dcs: 'passed' }
 
   constructor(config: JsonObject = {}) {
     const { scene } = this
@@ -480,4 +480,12 @@ test('a cycle that hangs on the disk ends, and the next ones renew the lock and 
   Object.assign(ha.clock, clock)
   assert.equal((await p.scene.cycle()).text, 'updated leader lock during waiting for the disk')
   assert.equal(await p.run(40), 20)
+})
+
+test('a second stall within 10 minutes causes a failover once the Raft log hangs too', async () => {
+  const p = new Primary().hangDisk()
+  p.scene.keys.set('status', printJson({ stall_failover_at: Math.floor(p.scene.ha.clock.wallMs() / 1000) }))
+  assert.deepEqual([await p.run(40), p.blockedBy], [null, 'rate_limit'])
+  p.scene.problems.report('raft_storage', 'a write hangs')
+  assert.equal(await p.run(10), 0)
 })

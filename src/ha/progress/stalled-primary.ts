@@ -18,7 +18,14 @@ import { insideCycleMs } from '../waiting.ts'
 import { type Cycle, considered, decided } from '../world.ts'
 import { QUICK_LOOK_MS, quickStallLimitMs } from './quick-stall.ts'
 import { type Deadline, firstDeadline, type OpenStall, unconfirmedLimitMs } from './stalls.ts'
-import { isDiskStalled, noteFailoverPlan, noteRunning, STALL_CYCLE_MS, watchProgress } from './watch.ts'
+import {
+  hasFailingRaftLog,
+  isDiskStalled,
+  noteFailoverPlan,
+  noteRunning,
+  STALL_CYCLE_MS,
+  watchProgress,
+} from './watch.ts'
 import { askWitnesses } from './witness.ts'
 
 const NO_PLAN: FailoverPlan = { at: null, blockedBy: null, sharedAt: null, recordedAt: null }
@@ -39,7 +46,7 @@ const STREAM_POLL_MS = 50
  */
 const QUICK_RESTART_MS = 500
 
-type Planner = SuccessorSearch & ServerScope & Pick<Cycle, 'probes' | 'alarm'>
+type Planner = SuccessorSearch & ServerScope & Pick<Cycle, 'probes' | 'alarm' | 'storeFailed' | 'problems'>
 
 /** A primary that has made no progress for `primary_stall_timeout` is killed, and then gives up the lock. `null`: it stays. */
 export async function endStalledPrimary(c: Cycle): Promise<CycleResult | null> {
@@ -66,11 +73,12 @@ export async function endStalledPrimary(c: Cycle): Promise<CycleResult | null> {
   if (!isDue || hasJustRecovered(c, deadline.stall)) return null
   const recordedAt = Math.floor(clock.wallMs() / 1000)
   noteFailoverPlan(memory, { ...plan, recordedAt })
-  if (!(await recordFailover(c, { stallFailoverAt: recordedAt }))) return null
+  if (!c.storeFailed && !(await recordFailover(c, { stallFailoverAt: recordedAt }))) return null
   const forMs = Math.round(elapsedMs(beganAt, clock.now()))
   log.warning(`Failing over: PostgreSQL has made no progress for ${Math.round(forMs / 1000)} s: ${detail}`)
   decided(c, 'fail over stalled primary', { cause, forMs, detail })
-  await stepDown(c, deadline.quickMs === null ? 'stalled' : 'disk hangs')
+  if (c.storeFailed) await stepDown(c, 'stalled without the DCS')
+  else await stepDown(c, deadline.quickMs === null ? 'stalled' : 'disk hangs')
   return result('stopped-stalled-primary')
 }
 
@@ -144,7 +152,9 @@ function endOfQuickTest({ probes }: Pick<Cycle, 'probes'>, { quickMs }: Deadline
   return quickMs === null ? LONG_AGO : later(probes.read()?.disk.openSince ?? LONG_AGO, quickMs)
 }
 
-function rateLimitLeftMs({ view, settings, clock }: Pick<Cycle, 'view' | 'settings' | 'clock'>): number {
+/** The limit guards against a load that stalls each primary in turn. A Raft log that cannot be written shows a fault of this host instead. */
+function rateLimitLeftMs({ view, settings, clock, problems }: Planner): number {
+  if (hasFailingRaftLog({ problems })) return 0
   return settings.limitsStallFailovers ? failoverBarredForMs(view.status.stallFailoverAt, clock.wallMs()) : 0
 }
 
@@ -155,7 +165,13 @@ async function judgeCandidates(
 ): Promise<'ready' | 'unchecked' | 'pending' | 'stalled' | 'none'> {
   const question = { view: c.view, settings: c.settings, name: c.name }
   const members = successorsToAsk(question)
-  const [statuses, tests] = await Promise.all([askMembers(c, members), askWitnesses(c, members, 'candidate')])
+  const [heard, tests, dcs] = await Promise.all([
+    askMembers(c, members),
+    askWitnesses(c, members, 'candidate'),
+    c.storeFailed ? askWitnesses(c, members, 'dcs') : null,
+  ])
+  // If the DCS is down for all, no member can be elected, and a stopped primary could not even serve again when its stall ends.
+  const statuses = heard.filter((_, i) => dcs === null || dcs[i] === 'passed')
   // Standbys receive the same WAL, so their disks may be as full. A test write that needs no new space would still pass.
   const isFull = (name: string): boolean =>
     !!memberNamed(c.view, name)?.data.problems.some(({ code }) => code === 'disk_full')

@@ -11,8 +11,7 @@ import type { FailoverPlan, Progress } from '../state/progress.ts'
 import { type Cycle, type Ha, saw } from '../world.ts'
 import { crashLoop, NO_CRASHES, seenDown, seenRunning, seenStarting } from './crashes.ts'
 import { findStalls, needsDiskProbe, needsPeers, type StallSign, withPeers } from './findings.ts'
-import { hasSynchronousCommits } from './quick-stall.ts'
-import { NO_SIGNALS, nextSignals, type Sample, seenIn } from './signals.ts'
+import { hasSynchronousCommits, NO_SIGNALS, nextSignals, type Sample, type Standstill, seenIn } from './signals.ts'
 import { nextStalls, type OpenStall } from './stalls.ts'
 import { askWitnesses } from './witness.ts'
 
@@ -69,6 +68,18 @@ export function isDiskStalled({ progress }: Pick<Memory, 'progress'>): boolean {
   return progress.stalls.some(({ cause }) => cause === 'disk_stalled')
 }
 
+export function hasFailingRaftLog({ problems }: Pick<Ha, 'problems'>): boolean {
+  return problems.list.some(({ code }) => code === 'raft_storage')
+}
+
+/**
+ * A leader whose Raft log hangs still reaches the DCS, so that the stall rule can decide about its primary. That rule does not replace any other
+ * leader, such as that of a standby cluster. Such a member therefore stops using the DCS, and its lock expires.
+ */
+export function mustLetLockExpire(ha: Pick<Ha, 'problems' | 'postgres'>): boolean {
+  return hasFailingRaftLog(ha) && !(ha.postgres.role === 'primary' && WATCHED.includes(ha.postgres.state))
+}
+
 export function crashesOnItsDisk({ progress }: Pick<Memory, 'progress'>): boolean {
   return progress.stalls.some(({ isLocal }) => isLocal)
 }
@@ -83,6 +94,12 @@ export function noteFailoverPlan(memory: Pick<Memory, 'progress'>, plan: Failove
  */
 export function noteRunning(memory: Pick<Memory, 'progress'>, ranAt: Instant): void {
   change(memory, { crashes: { ...memory.progress.crashes, ranAt } })
+}
+
+/** Records a standstill that was seen outside a cycle, so that a stall counts from then even if the next sample comes late. */
+export function noteDiskWait(memory: Pick<Memory, 'progress'>, io: Standstill): void {
+  const { signals } = memory.progress
+  if (signals.io?.mark !== io.mark) change(memory, { signals: { ...signals, io } })
 }
 
 export function noteLoginRestart(memory: Pick<Memory, 'progress'>, loginRestartAt: Instant): void {

@@ -11,7 +11,7 @@ const POLL_MS = 20
 /** The result of a test write is reused for this long. A test write that has been running for this long counts as failed. */
 const DISK_MS = 5000
 
-/** Asks other members to run a probe: a connection to the leader, or a test of their own disk. The answers are in the order of `members`. */
+/** Asks other members to run a probe: a connection to the leader, or a test of their disk or the DCS. The answers are in the order of `members`. */
 export function askWitnesses(
   c: Pick<Cycle, 'clock' | 'memory' | 'signal' | 'peers'>,
   members: readonly PeerAddress[],
@@ -22,7 +22,7 @@ export function askWitnesses(
   )
 }
 
-type WitnessScope = Pick<Ha, 'clock' | 'memory' | 'probes'>
+type WitnessScope = Pick<Ha, 'clock' | 'memory' | 'probes' | 'dcs'>
 
 /** Answers the questions of a primary that suspects a stall. Callers at the same time share one probe. */
 export class Witness {
@@ -34,7 +34,7 @@ export class Witness {
   }
 
   readonly answer = (question: ProbeQuestion): Promise<ProbeAnswer> => {
-    const probe = question === 'leader' ? reachLeader : testCandidate
+    const probe = { leader: reachLeader, candidate: testCandidate, dcs: reachDcs }[question]
     const running =
       this.#running.get(question) ??
       probe(this.#ha, new AbortController().signal).finally(() => this.#running.delete(question))
@@ -50,6 +50,13 @@ async function reachLeader({ clock, memory, probes }: WitnessScope, signal: Abor
   if (!connUrl) return 'unavailable'
   const isReached = await withBudget(clock, ANSWER_MS, signal, (budget) => probes.reaches(connUrl, budget))
   return isReached === null ? 'unavailable' : isReached ? 'passed' : 'failed'
+}
+
+/** A DCS that is out of space still answers reads, but no member can take the lock in it. So the last write of the member key counts too. */
+async function reachDcs({ clock, memory, dcs }: WitnessScope, signal: AbortSignal): Promise<ProbeAnswer> {
+  if (memory.store.view === null || memory.report.failedWrites > 0) return 'failed'
+  const read = await withBudget(clock, ANSWER_MS, signal, (budget) => dcs.load(budget))
+  return read.kind === 'done' ? 'passed' : 'pending'
 }
 
 async function testCandidate({ clock, memory, probes }: WitnessScope, signal: AbortSignal): Promise<ProbeAnswer> {

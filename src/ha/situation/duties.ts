@@ -7,7 +7,13 @@ import { failOverIfFaster } from '../fast-failover/crash-failover.ts'
 import { waitForKilledProcesses } from '../killed-server.ts'
 import { giveUpIdleLock, handOverIfDue, keepFenced, serveAsPrimary, watchLongAction } from '../leader.ts'
 import { waitForNextCycle } from '../leadership/election.ts'
-import { awaitDcs, endWritesWithoutDcs, leadByConsent, leadWithinLease } from '../lock/store-outage.ts'
+import {
+  awaitDcs,
+  endStallWithoutDcs,
+  endWritesWithoutDcs,
+  leadByConsent,
+  leadWithinLease,
+} from '../lock/store-outage.ts'
 import { type CycleResult, result } from '../messages.ts'
 import { seekPromotion } from '../promotion/promotion.ts'
 import { followRemotePrimary } from '../promotion/standby-leader.ts'
@@ -60,8 +66,8 @@ export const DUTIES: Readonly<Record<Situation, Duty>> = {
     does: endWrites,
   },
   'primary cut off': {
-    says: 'The DCS does not answer, and the server takes writes. The agent demotes it before its lease ends, unless failsafe mode keeps it.',
-    unless: [leadByConsent, leadWithinLease],
+    says: 'The DCS does not answer, and the server takes writes. The agent demotes it before its lease ends, unless failsafe mode keeps it. That mode keeps no stalled primary that the others can replace.',
+    unless: [endStallWithoutDcs, leadByConsent, leadWithinLease],
     does: endWritesWithoutDcs,
   },
   'cut off': {

@@ -23,6 +23,10 @@ export interface DriverDeps {
 /** A write to a full disk is retried at this interval, and one in `FULL_COMPLAINTS` attempts is logged. */
 const FULL_PAUSE_MS = 1000
 const FULL_COMPLAINTS = 30
+/** A write is late after this many ticks, and is reported as hung after `HUNG_MS`. */
+const LATE_TICKS = 3
+const HUNG_MS = 10_000
+const HUNG_TICKS = HUNG_MS / TIMING.tickMs
 const TERMS_TO_SKIP_MAX = 10_000
 
 /**
@@ -35,6 +39,8 @@ export class Driver {
   readonly #end = new AbortController()
   #isPumping = false
   #isStalled = false
+  #writeTicks = 0
+  #late = new AbortController()
   #failure: string | null = null
   #leader: NodeId | null = null
   #ticking: Promise<void> | null = null
@@ -68,6 +74,11 @@ export class Driver {
   /** Why this member has stopped for good, or `null` while it runs. */
   get failure(): string | null {
     return this.#failure
+  }
+
+  /** This aborts when a write to the log is late. The copy of the keys stands still until that write ends, which brings a new signal. */
+  get late(): AbortSignal {
+    return this.#late.signal
   }
 
   start(): void {
@@ -112,9 +123,25 @@ export class Driver {
       if (this.#isIdle()) continue
       // `#isPumping` is true during a tick only if a write is under way, because the disk is all that the work loop awaits.
       for (const message of this.replica.tick(this.#isPumping)) this.#send(message)
+      if (this.#isPumping) this.#timeWrite()
       this.#noteLeader()
       this.kick()
     }
+  }
+
+  #timeWrite(): void {
+    this.#writeTicks += 1
+    if (this.#writeTicks === LATE_TICKS) this.#late.abort()
+    if (this.#writeTicks !== HUNG_TICKS) return
+    const text = `a write has hung for more than ${HUNG_MS / 1000} s. Check the disk of raft.data_dir`
+    this.#deps.log.error(`raft: ${text}`)
+    this.#deps.onStorage?.(text)
+  }
+
+  #endWrite(): void {
+    if (this.#writeTicks >= HUNG_TICKS) this.#deps.onStorage?.(null)
+    if (this.late.aborted) this.#late = new AbortController()
+    this.#writeTicks = 0
   }
 
   async #pump(): Promise<void> {
@@ -148,7 +175,7 @@ export class Driver {
     const { clock, log, onStorage } = this.#deps
     for (let attempt = 0; ; attempt += 1) {
       try {
-        await write()
+        await write().finally(() => this.#endWrite())
         if (attempt > 0) {
           log.info('raft: there is room on the disk again')
           onStorage?.(null)

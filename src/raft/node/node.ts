@@ -1,9 +1,10 @@
 import { randomBytes } from 'node:crypto'
-import { type Budget, withBudget } from '../../ports/clock.ts'
+import { type Budget, pollUntil, withBudget } from '../../ports/clock.ts'
 import type { RaftGroup } from '../../ports/insight.ts'
 import { Session } from '../client/session.ts'
 import { type Message, type NodeId } from '../core/types.ts'
 import type { Command, Result } from '../kv/command.ts'
+import type { KeyValue } from '../kv/history.ts'
 import { proposalOf } from '../replica/group.ts'
 import { addressOf, makeNodeId } from '../replica/identity.ts'
 import type { ChangeListener, Submitted } from '../replica/replica.ts'
@@ -20,7 +21,7 @@ import type { Successor } from './lineage.ts'
 import { folderOf, type NodeDeps, type NodeOptions } from './options.ts'
 import { Outsiders } from './outsiders.ts'
 import { portObstacle } from './port.ts'
-import { type HostRequest, parseSubmitAnswer, printRequest, type Request } from './requests.ts'
+import { type HostRequest, parseReadAnswer, parseSubmitAnswer, printRequest, type Request } from './requests.ts'
 import { Service } from './service.ts'
 import { Succession, storedSuccessor } from './succession.ts'
 
@@ -235,8 +236,9 @@ export class RaftNode implements KeyAccess {
     const outcome = await firstSuccess(budget, this.#pacing(budget), attempt, ({ kind }) => kind === 'result')
     if (outcome?.kind !== 'result')
       return { kind: 'unknown', reason: this.#obstacle ?? outcome?.reason ?? 'no time left' }
-    // Waiting until the entry is applied here lets the writer read its own write.
-    if (!budget.signal.aborted) await this.#untilApplied(outcome.index, budget)
+    // Waiting until the entry is applied here lets the writer find its own write in the copy. A late log is not awaited, because a majority has
+    // the entry already.
+    if (!budget.signal.aborted && !this.isLogLate) await this.#untilApplied(outcome.index, budget)
     return { kind: 'result', result: outcome.result }
   }
 
@@ -283,13 +285,50 @@ export class RaftNode implements KeyAccess {
 
   async #untilApplied(index: number, budget: Budget): Promise<void> {
     await new Promise<void>((resolve) => {
-      const expire = (): void => resolve()
-      budget.signal.addEventListener('abort', expire, { once: true })
-      this.replica.whenApplied(index, () => {
-        budget.signal.removeEventListener('abort', expire)
+      const ends = [budget.signal, this.#driver.late]
+      const done = (): void => {
+        for (const signal of ends) signal.removeEventListener('abort', done)
         resolve()
-      })
+      }
+      for (const signal of ends) signal.addEventListener('abort', done)
+      this.replica.whenApplied(index, done)
     })
+  }
+
+  /** Whether this member's copy of the keys waits for a slow or hung write to its log. */
+  get isLogLate(): boolean {
+    return this.#driver.late.aborted
+  }
+
+  /**
+   * Like `whenCurrent`, but while this member's log is late it also asks the leader for the keys, as a client would. The first answer counts, so
+   * a disk that is only slow loses nothing by that.
+   */
+  async readDespiteLog(prefix: string, budget: Budget): Promise<ReadOutcome | { readonly kind: 'current' }> {
+    const { clock } = this.#deps
+    const over = new AbortController()
+    const end = (): void => over.abort()
+    if (budget.signal.aborted) end()
+    budget.signal.addEventListener('abort', end)
+    const both = { ...budget, signal: over.signal }
+    const isWanted = (): boolean => this.isLogLate && !this.replica.raft.isLeader
+    const fromLeader = async (): Promise<readonly KeyValue[] | null> => {
+      if (!(await pollUntil(clock, { everyMs: AGAIN_PAUSE_MS, signal: both.signal }, isWanted))) return null
+      const keys = await firstSuccess(both, this.#pacing(both), (one) => this.#readAtLeader(prefix, one), Boolean)
+      if (keys) end()
+      return keys ?? null
+    }
+    const [trouble, keys] = await Promise.all([this.whenCurrent(both).finally(end), fromLeader()])
+    budget.signal.removeEventListener('abort', end)
+    if (keys) return { kind: 'keys', keys }
+    return trouble === null ? { kind: 'current' } : { kind: 'unknown', reason: trouble }
+  }
+
+  async #readAtLeader(prefix: string, budget: Budget): Promise<readonly KeyValue[] | null> {
+    const { leader, isLeader } = this.replica.raft
+    if (leader === null || isLeader) return null
+    const called = await this.#mesh.call(this.#wayTo(addressOf(leader)), printRequest({ do: 'read', prefix }), budget)
+    return called.kind === 'answer' ? parseReadAnswer(called.body) : null
   }
 
   async read(prefix: string, budget: Budget): Promise<ReadOutcome> {

@@ -4,6 +4,7 @@ import type { JsonObject } from '../../../src/cluster/text/json.ts'
 import { sharedStorageHangs } from '../faults/stalls.ts'
 import { USUAL_TEMPO } from '../pg/surroundings.ts'
 import type { Stage } from '../scenario.ts'
+import { STORE } from '../store/service.ts'
 import { cutFrom, playArmed } from './incidents.ts'
 
 const MODES = [true, 'quorum'] as const
@@ -40,6 +41,21 @@ test("a standby accepts writes within 8 s after the primary's disk hangs, at whi
       const { leader, standbys } = stage
       leader.server.disk.hang()
       await stage.until('a standby takes writes', () => standbys.some(({ server }) => server.isWritable), OUTAGE_MS)
+      leader.server.disk.recover()
+    })
+})
+
+test('a hung disk fails over within the same 8 s if the DCS at first needs 2.5 s to answer, as during an election of the built-in Raft', async () => {
+  for (let delayMs = 0; delayMs < 10_000; delayMs += 900)
+    await assertPlays({ synchronous_mode: 'quorum' }, async (stage) => {
+      await stage.run(delayMs)
+      const { leader, standbys, world } = stage
+      leader.server.disk.hang()
+      const mend = world.network.degrade(STORE, leader.name, { delayMs: 2500, loss: 0 })
+      await stage.run(1800)
+      mend()
+      const isReplaced = (): boolean => standbys.some(({ server }) => server.isWritable)
+      await stage.until('a standby takes writes', isReplaced, OUTAGE_MS - 1800)
       leader.server.disk.recover()
     })
 })
