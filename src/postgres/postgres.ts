@@ -7,6 +7,7 @@ import { CitusNodeTable } from './citus/node-table.ts'
 import { ReplicaCopies } from './clone/clone.ts'
 import { Configuration } from './configuration/configuration.ts'
 import { ConfigurationFiles } from './configuration/configuration-files.ts'
+import { UpkeepWait } from './configuration/upkeep-wait.ts'
 import { SqlSessions } from './connection/sql-sessions.ts'
 import { type Context, createContext, type Surroundings } from './context.ts'
 import { LocalDataDirectory } from './data-directory.ts'
@@ -80,10 +81,14 @@ function createPorts(context: Context) {
   const guard = new StartGuard(context, server)
   const callbacks = new CallbackRunner(context)
   const sql: SqlSessions = new SqlSessions(context, server, {
-    onObserved: (seen, signal) => configuration.observed(seen, signal),
+    onObserved: (seen, signal) => {
+      const upkeep = (): Promise<void> => configuration.observed(seen, signal)
+      return seen.inRecovery ? upkeep() : upkeepWait.run(upkeep)
+    },
     isPostmasterSilent: () => probes.isPostmasterSilent(),
   })
   const probes = new LocalProbes(context, server, sql)
+  const upkeepWait = new UpkeepWait(context, probes)
   const slotWitness = new SlotWitness(context)
   const dataDirectory = new LocalDataDirectory(context, server, () => slotWitness.readDisk())
   const files = new ConfigurationFiles({ ...context, server, sql, dataDirectory, guard })

@@ -24,9 +24,17 @@ function play(failsafe: boolean, steps: (scene: Scene) => Promise<void>): Promis
     const writer = await Writer.start(cluster)
     const whileFrozen: Scene['whileFrozen'] = async (members, wait) => {
       const thaws = await Promise.all(members.map((member) => diskOf(member).freeze()))
-      await wait().finally(() => Promise.all(thaws.map((thaw) => thaw())))
+      try {
+        await wait()
+      } finally {
+        await Promise.all(thaws.map((thaw) => thaw()))
+      }
     }
-    await steps({ cluster, writer, whileFrozen }).finally(() => writer.stop())
+    try {
+      await steps({ cluster, writer, whileFrozen })
+    } finally {
+      await writer.stop()
+    }
     await cluster.healthy(DISK_LIMIT_MS)
     assert.deepEqual((await writer.account()).lost, [])
   })
@@ -41,6 +49,10 @@ async function failsOver(t: TestContext, { cluster, writer, whileFrozen }: Scene
   const from = primary.logSize()
   await whileFrozen([primary], async () => {
     const since = performance.now()
+    // The agent then hangs in a write of postgresql.conf.
+    const change = { postgresql: { parameters: { work_mem: leadsRaft ? '5MB' : '6MB' } } }
+    const standby = cluster.members.find((member) => member !== primary)
+    assert.equal((await standby?.rest('PATCH', '/config', change, DISK_LIMIT_MS))?.status, 200)
     const first = await until('another member acknowledges a commit', DISK_LIMIT_MS, () =>
       writer.acknowledged.find(({ node, at }) => node !== primary.name && at > since),
     )
