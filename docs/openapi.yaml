@@ -789,8 +789,8 @@ paths:
         required: true
         description: >-
           leader: this member connects to the PostgreSQL of the leader. candidate: it makes a test write to its own disk, at most
-          one in 5 seconds
-        schema: {type: string, enum: [leader, candidate]}
+          one in 5 seconds. dcs: it reads the DCS, and passes if its last write there has succeeded too
+        schema: {type: string, enum: [leader, candidate, dcs]}
       security:
       - {}
       responses:

@@ -35,7 +35,7 @@ export class Loop {
   /** How long the running cycle was delayed on purpose after `nextRunAt`. */
   #delayMs = 0
   #ranForProblems = false
-  #diskWatch: Promise<void> | null = null
+  #watchesDisk = false
   #wakeSleeper: (() => void) | null = null
 
   /** Runs the next cycle now, or at once after the one that is running. */
@@ -82,9 +82,10 @@ export class Loop {
   }
 
   #watchDisk(ha: Sleeper & Pick<Ha, 'sql' | 'probes' | 'wake'>, signal: AbortSignal): void {
-    if (quickStallLimitMs(ha) === null) return
-    this.#diskWatch ??= attempt(ha, () => watchDisk(ha, signal)).then(() => {
-      this.#diskWatch = null
+    if (this.#watchesDisk || quickStallLimitMs(ha) === null) return
+    this.#watchesDisk = true
+    void attempt(ha, () => watchDisk(ha, signal)).then(() => {
+      this.#watchesDisk = false
     })
   }
 

@@ -50,7 +50,7 @@ class Primary {
   loginFault: LoginFailure['fault'] | null = null
   login: LoginFailure | undefined
   refusal: ObservationOutcome | null = null
-  peers: Record<ProbeQuestion, ProbeAnswer> = { leader: 'passed', candidate: 'passed', dcs: 'passed' }
+  peers: Record<ProbeQuestion, ProbeAnswer> = { leader: 'passed', candidate: 'passed', dcs: 'failed' }
 
   constructor(config: JsonObject = {}) {
     const { scene } = this
@@ -487,5 +487,13 @@ test('a second stall within 10 minutes causes a failover once the Raft log hangs
   p.scene.keys.set('status', printJson({ stall_failover_at: Math.floor(p.scene.ha.clock.wallMs() / 1000) }))
   assert.deepEqual([await p.run(40), p.blockedBy], [null, 'rate_limit'])
   p.scene.problems.report('raft_storage', 'a write hangs')
+  assert.equal(await p.run(10), 0)
+})
+
+test('a failover that the primary cannot record goes ahead only if the candidates can use the DCS', async () => {
+  const p = new Primary().hangDisk()
+  p.scene.ha.dcs.writeStatus = async () => ({ kind: 'unknown', reason: 'no answer' })
+  assert.equal(await p.run(40), null)
+  p.peers.dcs = 'passed'
   assert.equal(await p.run(10), 0)
 })

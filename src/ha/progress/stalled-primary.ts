@@ -73,7 +73,11 @@ export async function endStalledPrimary(c: Cycle): Promise<CycleResult | null> {
   if (!isDue || hasJustRecovered(c, deadline.stall)) return null
   const recordedAt = Math.floor(clock.wallMs() / 1000)
   noteFailoverPlan(memory, { ...plan, recordedAt })
-  if (!c.storeFailed && !(await recordFailover(c, { stallFailoverAt: recordedAt }))) return null
+  if (!c.storeFailed && !(await recordFailover(c, { stallFailoverAt: recordedAt }))) {
+    // The record only limits how often stalls fail over. From the second attempt on it is enough that the candidates can use the DCS.
+    if (before.recordedAt === null) return null
+    if ((await judgeCandidates({ ...c, storeFailed: true }, deadline.stall)) !== 'ready') return null
+  }
   const forMs = Math.round(elapsedMs(beganAt, clock.now()))
   log.warning(`Failing over: PostgreSQL has made no progress for ${Math.round(forMs / 1000)} s: ${detail}`)
   decided(c, 'fail over stalled primary', { cause, forMs, detail })
