@@ -24,11 +24,11 @@ export interface ServerSql {
   resumeReplay(signal: AbortSignal): Promise<void>
   /**
    * Terminates the sessions that block WAL replay. An archive command that has blocked it for seconds is killed too, whatever `when` says.
-   * @param when with `always`, a paused replay is resumed too; with `unless raised`, no session ends if `max_standby_streaming_delay` is -1 or above
+   * @param when with `always`, a paused replay is resumed too; otherwise no session ends if `max_standby_streaming_delay` is -1 or above
    * its default
    * @returns the process IDs of those sessions
    */
-  unblockReplay(signal: AbortSignal, when: 'always' | 'unless raised'): Promise<readonly number[]>
+  unblockReplay(signal: AbortSignal, when: 'always' | 'unless the standby delay is raised'): Promise<readonly number[]>
   /** `null`: the server does not answer. The method is absent where no status is asked for, as in the simulator. */
   commitSettings?(signal: AbortSignal): Promise<CommitSettings | null>
   /** Writes a little WAL without waiting for standbys, so that all of them report progress. */

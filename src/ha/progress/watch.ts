@@ -38,8 +38,9 @@ const CONNECTION_PAUSE_MS = 10_000
 const LOGIN_PAUSE_MS = 9000
 /** If a cycle begins more than this much later than planned, the agent itself is taken to have been frozen. */
 const LATE_CYCLE_MS = 8000
-const OUTAGE_TEST_MS = 3000
-const OUTAGE_TEST_PAUSE_MS = 10_000
+/** During a DCS outage, a test write that takes this long shows a hung disk. */
+const DISK_HUNG_AFTER_MS = 3000
+const DISK_TEST_PAUSE_MS = 10_000
 /** The time between cycles while a failover may be near. */
 export const STALL_CYCLE_MS = 2000
 
@@ -171,9 +172,9 @@ export async function testDiskDuringOutage(c: Reporter & Pick<Cycle, 'signal'>):
   const { memory, probes, clock, signal } = c
   const before = probes.read()
   if (before === null || isDiskStalled(memory)) return
-  if (!probes.isDiskTestPending() && elapsedMs(before.disk.settledAt, before.at) < OUTAGE_TEST_PAUSE_MS) return
+  if (!probes.isDiskTestPending() && elapsedMs(before.disk.settledAt, before.at) < DISK_TEST_PAUSE_MS) return
   probes.testDisk()
-  await clock.sleep(OUTAGE_TEST_MS, signal)
+  await clock.sleep(DISK_HUNG_AFTER_MS, signal)
   const after = probes.read()
   if (signal.aborted || after?.disk.settledAt !== before.disk.settledAt || !probes.isDiskTestPending()) return
   const since = before.disk.openSince ?? before.at

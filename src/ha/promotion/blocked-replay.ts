@@ -8,14 +8,12 @@
 import type { Member } from '../../cluster/keys/member.ts'
 import { isNosync } from '../../cluster/keys/tags.ts'
 import { leaderMember } from '../../cluster/keys/view.ts'
-import { memberAddress } from '../../cluster/reports/member-rows.ts'
 import { syncMode } from '../../cluster/settings/settings.ts'
 import { later } from '../../cluster/time.ts'
-import type { Observation } from '../../ports/postgres-sql.ts'
 import { upstreamName } from '../../ports/upstream.ts'
 import { askMembers } from '../leadership/ask-members.ts'
 import { addressesOf } from '../leadership/known-members.ts'
-import { observation } from '../local-server.ts'
+import { observation, streamsFrom } from '../local-server.ts'
 import { chooseUpstream } from '../upstream.ts'
 import { type Cycle, did, holdsLock } from '../world.ts'
 
@@ -54,10 +52,13 @@ export async function freeReplayForCommits(c: Scope): Promise<void> {
   await clock.sleep(GRACE_MS, c.signal)
   const again = await sql.look(c.signal)
   const standsStill = again.kind === 'observed' && again.observation.replayedLsn === seen.replayedLsn
-  if (standsStill && (await isAwaited())) await terminateBlockers(c, 'unless raised')
+  if (standsStill && (await isAwaited())) await terminateBlockers(c, 'unless the standby delay is raised')
 }
 
-export async function terminateBlockers(c: Terminator, when: 'always' | 'unless raised'): Promise<void> {
+export async function terminateBlockers(
+  c: Terminator,
+  when: 'always' | 'unless the standby delay is raised',
+): Promise<void> {
   const pids = await c.sql.unblockReplay(c.signal, when)
   if (pids.length === 0) return
   c.log.warning(`Terminated the sessions that blocked WAL replay while commits waited for it: pid ${pids.join(', ')}`)
@@ -69,16 +70,6 @@ function dependentLeader(c: Scope): Member | null {
   if (syncMode(c.settings) === 'off' || isNosync(c.identity().tags)) return null
   const [leader, upstream] = [leaderMember(c.view), chooseUpstream(c)]
   return upstream && upstreamName(upstream) === leader?.name ? leader : null
-}
-
-/**
- * Whether this standby streams from `leader`. The sender's address is compared, because a WAL receiver still reports `streaming` while it waits
- * for a lost primary.
- */
-function streamsFrom({ walReceiver }: Observation, leader: Member): boolean {
-  const { host, port } = memberAddress(leader)
-  const sender = walReceiver?.status === 'streaming' ? walReceiver.sender : null
-  return sender?.host.toLowerCase() === host && Number(sender?.port) === port
 }
 
 async function lacksStandby(c: Scope, leader: Member): Promise<boolean> {

@@ -407,7 +407,10 @@ export class SqlSessions implements ServerSql {
     if (outcome.kind === 'error') log.error(`Could not resume the replay of WAL: ${outcome.message}`)
   }
 
-  async unblockReplay(signal: AbortSignal, when: 'always' | 'unless raised'): Promise<readonly number[]> {
+  async unblockReplay(
+    signal: AbortSignal,
+    when: 'always' | 'unless the standby delay is raised',
+  ): Promise<readonly number[]> {
     const limited = when === 'always' ? '' : ` AND ${DELAY_IS_NOT_RAISED}`
     if (when === 'always' && this.serverVersion < 130000)
       this.#complain('Could not resume WAL replay', await this.query(RESUME_PAUSED_REPLAY, [], signal), signal)

@@ -50,7 +50,7 @@ test("when commits wait for a standby's replay, its agent ends a query that bloc
   await waitsFor('relation')
   for (const value of ['1h', '-1']) {
     await setDelay(value)
-    assert.deepEqual(await standby.sql.unblockReplay(never, 'unless raised'), [], value)
+    assert.deepEqual(await standby.sql.unblockReplay(never, 'unless the standby delay is raised'), [], value)
   }
   await setDelay('30s')
   const startup = Number(await standby.ask("SELECT pid FROM pg_stat_activity WHERE backend_type = 'startup'"))
@@ -66,7 +66,7 @@ test("when commits wait for a standby's replay, its agent ends a query that bloc
   }
   try {
     await until(stopsWhileItWaits, 'the startup process is stopped in its wait')
-    assert.equal((await standby.sql.unblockReplay(never, 'unless raised')).length, 1)
+    assert.equal((await standby.sql.unblockReplay(never, 'unless the standby delay is raised')).length, 1)
     await until(async () => hasPendingSigusr1(startup), 'the startup process is woken')
   } finally {
     process.kill(startup, 'SIGCONT')
