@@ -137,6 +137,25 @@ const CASES: readonly Case[] = [
     check: (s) => assert.equal(s.problems.list[0]?.code, 'data_unusable'),
   },
   {
+    title: 'a stopped leader whose data pg_controldata cannot read releases the lock',
+    scene: (s) => {
+      s.primary()
+      Object.assign(s.server, { systemIdentifier: null, alive: false })
+    },
+    rule: 'system-id-invalid',
+    did: ['release'],
+    didNot: ['clone', 'remove', 'start'],
+  },
+  {
+    title: 'a leader whose data pg_controldata cannot read does not release the lock while its server runs',
+    scene: (s) => {
+      s.primary()
+      Object.assign(s.server, { systemIdentifier: null })
+    },
+    rule: 'system-id-invalid',
+    didNot: ['release'],
+  },
+  {
     title: 'a new cluster writes its system identifier, its configuration and the leader key, in this order',
     scene: (s) => {
       s.primary().leader(null).keys.set('initialize', '')

@@ -50,6 +50,7 @@ export async function examineDirectory(c: DiskScope & StandbyScope & Pick<Cycle,
     view,
     paused,
     holdsLock: holdsLock(c),
+    isRunning: c.postgres.isAlive(),
     isUnknownStandby,
     isRejoining: rejoinedBefore(c) !== null,
   }

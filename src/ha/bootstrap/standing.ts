@@ -24,6 +24,7 @@ export interface StandingFacts {
   readonly view: ClusterView
   readonly paused: boolean
   readonly holdsLock: boolean
+  readonly isRunning: boolean
   /** A standby runs that this agent has never managed, and no request names it as the leader. */
   readonly isUnknownStandby: boolean
   /**
@@ -65,8 +66,10 @@ export function standingOf(facts: StandingFacts): Standing {
     case 'hanging':
       return { obstacle: { outcome: result('waiting-for-disk') } }
     case 'no database':
+      // A lock that is only left to expire costs `ttl`, and lasts for ever if it shares its session with the member key. A running server may
+      // take writes, so its lock is not released.
       return {
-        obstacle: { outcome: result('system-id-invalid') },
+        obstacle: { outcome: result('system-id-invalid'), releasesLock: holdsLock && !facts.isRunning },
         problem: { code: 'data_unusable', text: INCOMPLETE },
       }
     case 'unfinished': {
