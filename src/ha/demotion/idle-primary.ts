@@ -30,14 +30,14 @@ export async function endIdlePrimary(c: Cycle): Promise<CycleResult | null> {
   const now = clock.now()
   const since = memory.idleness.since ?? now
   memory.idleness = { since }
-  if (elapsedMs(since, now) < Math.max(settings.primaryStartTimeoutMs, settings.ttlMs)) {
+  const isOverdue = elapsedMs(since, now) >= Math.max(settings.primaryStartTimeoutMs, settings.ttlMs)
+  if (!isOverdue || !(await hasUntriedSuccessor(c, {}))) {
     // A server that never got the request cannot open for writes, so the lock can move sooner, and without a stop.
     const isRefused = memory.promotion.failed && postgres.role === 'replica' && !c.fence.isRunning
     return isRefused
       ? waitOrPassOn(c, 'obstacle', since, "the request to promote PostgreSQL fails, as its agent's log explains")
       : null
   }
-  if (!(await hasUntriedSuccessor(c, {}))) return null
   noteGivenBack(memory, 'promotion', clock.now())
   await stepDown(c, 'serves no clients')
   return result('stopped-idle-primary')

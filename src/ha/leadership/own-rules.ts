@@ -14,12 +14,22 @@ export const OWN_RULES: readonly Rule<OwnFacts>[] = [
   {
     name: 'a member whose promotion has just failed leaves the lock to others',
     prevents: 'It takes the lock again at once, fails again, and no other member ever gets it.',
-    judge({ promotionFailedAt, now, settings }) {
+    judge({ promotionFailedAt, freeSince, now, settings }) {
       if (promotionFailedAt === null) return null
       const text =
         'This member stays out of elections for ttl, because its promotion or its pre_promote script has just failed'
       const because = 'it has just released the lock because its promotion or its pre-promote script failed'
-      return waitAtMost('failed promotion', promotionFailedAt, { now, settings }, because, info(text))
+      const waiting = waitAtMost('failed promotion', promotionFailedAt, { now, settings }, because, info(text))
+      if (waiting || freeSince <= promotionFailedAt) return waiting
+      // The next winner gives up only after that wait. Without a head start for a third member, these two could pass the lock back and forth.
+      const earlier = 'its last promotion has failed, and another member may not have tried yet'
+      return waitAtMost(
+        'head start',
+        freeSince,
+        { now, settings },
+        earlier,
+        info(`This member waits a moment: ${earlier}`),
+      )
     },
   },
   {

@@ -6,7 +6,7 @@
  */
 import { actionName, pending } from '../../cluster/keys/failover-request.ts'
 import { type Member, mayBePromoted } from '../../cluster/keys/member.ts'
-import { isVoter, missingElectors } from '../../cluster/keys/sync-state.ts'
+import { isSyncMember, isVoter, missingElectors } from '../../cluster/keys/sync-state.ts'
 import { memberNamed } from '../../cluster/keys/view.ts'
 import type { Lsn } from '../../cluster/wal/lsn.ts'
 import type { PeerAddress, PeerStatus } from '../../ports/peers.ts'
@@ -53,8 +53,10 @@ function termsOf(question: SuccessionQuestion): Terms {
   const isChosen = Boolean(request?.candidate) && !excludeCandidate
   // A DBA who orders a failover accepts the loss of commits, so an asynchronous member may be a candidate.
   const needsEveryCommit = isSyncActive(question) && request?.leader !== null
+  // Until a winner has written the `sync` key, that key names the old primary, which may be back as a standby.
+  const hasEveryCommit = question.isUnpromoted && !isQuorumActive(question) ? isSyncMember : isVoter
   const mayStand = (member: Member): boolean =>
-    member.name !== name && mayBePromoted(member) && (!needsEveryCommit || isVoter(view.sync, member.name))
+    member.name !== name && mayBePromoted(member) && (!needsEveryCommit || hasEveryCommit(view.sync, member.name))
   return {
     field: view.members.filter((member) => (member === named) === isChosen && mayStand(member)),
     needed:

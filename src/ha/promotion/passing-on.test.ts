@@ -10,6 +10,11 @@ const OBSTACLES: Readonly<Record<string, readonly [(s: Scene) => unknown, cause:
   'its timeline is unknown': [(s) => (s.ha.sql.identifyTimeline = async () => null), /which timeline/, 30],
   'it cannot write the status key': [(s) => Object.assign(s.ha.dcs, { writeStatus: QUOTA }), /space exceeded/, 30],
   'the request to PostgreSQL fails': [(s) => (s.ha.lifecycle.promote = async () => 'failed'), /request .* fails/, 40],
+  'its configuration cannot be written': [
+    (s) => (s.ha.configuration.setSynchronousStandbyNames = () => Promise.reject(new Error('EROFS'))),
+    /EROFS/,
+    30,
+  ],
   'its pre_promote script hangs': [
     (s) => {
       s.server.prePromoteScript = 'passes'
@@ -67,4 +72,29 @@ test('in quorum mode the winner counts its own vote for its successor', async ()
   s.keys.set('sync', '{"leader":"b","sync_standby":"a,c","quorum":1}')
   s.ha.sql.identifyTimeline = async () => null
   assert.equal(await releasesAt(s), 30)
+})
+
+test('the only synchronous standby passes the lock to the old primary that is back with all WAL, and to no other member', async () => {
+  for (const [name, answer, second] of [
+    ['b', {}, 30],
+    ['b', { lsn: lsn(999) }, null],
+    ['c', {}, null],
+  ] as const) {
+    const s = new Scene().config({ synchronous_mode: true }).leader(null).peer(name, answer)
+    s.keys.set('sync', '{"leader":"b","sync_standby":"a"}')
+    Object.assign(s.ha.dcs, { writeStatus: QUOTA })
+    assert.equal(await releasesAt(s, 200), second)
+  }
+})
+
+test('if the next winner gives up too, a member whose promotion has failed leaves the lock to the others for 3 s', async () => {
+  const s = new Scene().leader(null).peer('c')
+  Object.assign(s.ha.dcs, { writeStatus: QUOTA })
+  await releasesAt(s)
+  s.leader('c').member('c', { role: 'replica' })
+  for (let cycles = 0; cycles < 4; cycles++, s.nowMs += 10_000) await s.cycle()
+  await s.leader(null).cycle()
+  assert.equal(s.ha.memory.wait?.name, 'head start')
+  s.nowMs += 3000
+  assert.equal((await s.cycle()).rule, 'promotion-postponed-timeline')
 })

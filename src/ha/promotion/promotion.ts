@@ -7,7 +7,8 @@
  */
 
 import { longAction } from '../../cluster/reports/long-action.ts'
-import type { Wait } from '../../cluster/reports/waits.ts'
+import { boundedWait, type Wait } from '../../cluster/reports/waits.ts'
+import { errorText } from '../../cluster/text/error-text.ts'
 import type { Timeline } from '../../cluster/wal/timeline.ts'
 import { endCatchUp, letStandbysCatchUp } from '../admission/catch-up.ts'
 import { noteWait } from '../current-wait.ts'
@@ -46,10 +47,12 @@ export async function seekPromotion(c: Cycle, { lock }: Facts): Promise<CycleRes
   if (lock === 'won' && c.settings.paused) noteRequestedInPause(c.memory)
   const wasFenced = c.fence.isRunning
   if (!(await armFence(c))) {
+    const now = c.clock.now()
     await stepAside(c, 'fence')
+    noteWait(c, boundedWait('failed watchdog', now, { settings: c.settings, now }, 'it cannot arm its watchdog'))
     return result('not-promoting-fence')
   }
-  const clearance = await getClearance(c, lock)
+  const clearance = await getClearance(c, lock).catch((error: unknown) => asObstacle(c, error))
   const begun = result(lock === 'won' ? 'promote-by-acquiring' : 'promote-with-lock')
   if (clearance.next === 'promote') {
     // The wait for the standbys is ended here. `primary_start_timeout` does not apply during that wait, and must apply to a promotion that keeps
@@ -71,6 +74,12 @@ export async function seekPromotion(c: Cycle, { lock }: Facts): Promise<CycleRes
   if (clearance.next === 'release') await releaseLock(c, c.signal)
   if (clearance.next === 'step aside') await stepAside(c, 'promotion')
   return clearance.because
+}
+
+/** An exception, such as from a configuration file that cannot be written, must not keep the lock here for longer than any other obstacle. */
+function asObstacle({ log }: Pick<Cycle, 'log'>, error: unknown): Clearance {
+  log.error('Unexpected exception', error)
+  return { next: 'retry', obstacle: errorText(error), because: result('unexpected') }
 }
 
 /** The checks that change nothing come first, so that a member which gives up leaves no trace in the DCS. */
