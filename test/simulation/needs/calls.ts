@@ -68,7 +68,7 @@ const FAILURE_MS = 2
 export async function deny(call: Call, way: Way, hung: (() => void)[]): Promise<unknown> {
   const { host, failure, given } = call
   if (!host.agent) return new Promise(() => {})
-  if (failure.isKnown?.(host.server, ...given)) return call.proceed()
+  if (failure.isKnown?.(host, ...given)) return call.proceed()
   if (way === 'unanswered') void call.proceed()
   const { disk } = host.server
   if (way === 'hangs' && failure.hang === 'file' && !disk.isHung) {

@@ -5,7 +5,7 @@
 import { ZERO_LSN } from '../../../src/cluster/wal/lsn.ts'
 import type { PeerLeasePorts } from '../../../src/ha/fast-failover/context.ts'
 import type { World as CorePorts } from '../../../src/ha/world.ts'
-import type { PgServer } from '../pg/server.ts'
+import type { Host } from '../world/host.ts'
 
 /** A number is the adapter's own limit in milliseconds. It and `signal` also end with the caller's signal or budget. A `file` hangs with its whole disk, and nothing ends that wait. */
 type Hang = number | 'signal' | 'file' | 'never'
@@ -21,7 +21,7 @@ export interface Failure<Arguments extends unknown[] = unknown[], Result = unkno
   /** Another call that needs the same thing, and so runs into its time limit meanwhile. */
   readonly takesAlong?: string
   /** Whether the adapter answers this call from its memory, so that nothing can go wrong. */
-  readonly isKnown?: (server: PgServer, ...given: Arguments) => boolean
+  readonly isKnown?: (host: Host, ...given: Arguments) => boolean
 }
 
 type Asynchronous = (...given: never[]) => Promise<unknown>
@@ -112,7 +112,8 @@ export const FAILURES: Failures<Ports> = {
   guard: {
     inherit: gives(null, 'never'),
     bind: gives(reason, GUARD_START_MS),
-    unbind: throws(GUARD_START_MS),
+    // Only a suspended server needs a new process, which resumes it.
+    unbind: { ...throws(GUARD_START_MS), isKnown: ({ peerGuard }) => !peerGuard.hasExpired() },
     kill: throws(GUARD_START_MS),
   },
   timeGuard: gives(reason, GUARD_START_MS),
@@ -132,7 +133,7 @@ export const FAILURES: Failures<Ports> = {
     startAsPrimary: gives('failed', 'file'),
     follow: gives('failed', 'file'),
     // A stop escalates to SIGKILL by itself. The model of the hung disk shows how long that takes.
-    stop: { ...gives('failed', 'never'), isKnown: ({ postmaster }) => postmaster === null },
+    stop: { ...gives('failed', 'never'), isKnown: ({ server }) => server.postmaster === null },
     restart: gives('failed', 'file'),
     cancelStart: gives(undefined, 'never'),
     resolveStarting: gives(undefined, 1000),
@@ -142,9 +143,10 @@ export const FAILURES: Failures<Ports> = {
   configuration: {
     recoveryDifference: gives('none', 'file'),
     isInManualRecovery: gives(false, 'file'),
+    // This is harsher than the adapter, which throws only at the first attempt with each value.
     setSynchronousStandbyNames: {
       ...throws('file'),
-      isKnown: ({ files }, text) => files?.synchronousStandbyNames === (text ?? ''),
+      isKnown: ({ server }, text) => server.files?.synchronousStandbyNames === (text ?? ''),
     },
   },
   slots: { sync: gives([], STATEMENT_MS), copyLogical: gives(false, 'file') },
@@ -152,7 +154,7 @@ export const FAILURES: Failures<Ports> = {
     look: gives({ kind: 'inaccessible', reason }, 'file'),
     controlData: gives(null, 'signal'),
     // The identifier is cached. An agent lacks it if it was itself restarted when its server ended.
-    systemIdentifier: { ...gives(null, 'signal'), isKnown: ({ postmaster }) => postmaster !== null },
+    systemIdentifier: { ...gives(null, 'signal'), isKnown: ({ server }) => server.postmaster !== null },
     hasRecoverySignal: gives(false, 'file'),
     hasBackupLabel: gives(false, 'file'),
     timelineHistory: gives(null, 'file'),

@@ -1,6 +1,6 @@
 import { parseArgs } from 'node:util'
 import { useLightAbortSignals } from '../engine/light-abort.ts'
-import { SETUPS } from './setups.ts'
+import { matches, SETUPS } from './setups.ts'
 import { runTrial, trialsOf } from './trial.ts'
 
 const USAGE = `Takes away each port call that a failover makes, and prints the trials in which the failover does not end.
@@ -10,11 +10,6 @@ const USAGE = `Takes away each port call that a failover makes, and prints the t
       --lines N   show the last N lines of each printed trial's log
       --all       also print the trials that pass
 `
-
-function matches(pattern: string, name: string): boolean {
-  const parts = pattern.split('/')
-  return name.split('/').every((part, i) => new RegExp(`^(${parts[i] || '.*'})$`).test(part))
-}
 
 function say(text: string): void {
   process.stdout.write(`${text}\n`)

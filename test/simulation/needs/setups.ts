@@ -4,6 +4,7 @@ import type { Host } from '../world/host.ts'
 import type { World } from '../world/world.ts'
 
 export const TTL_MS = 30_000
+export const LOOP_WAIT_MS = 10_000
 
 const LOSSES = {
   host: crashHost,
@@ -45,7 +46,7 @@ export const SETUPS: readonly Setup[] = keysOf(LOSSES).flatMap((loss) =>
       lose: LOSSES[loss],
       config: {
         ttl: TTL_MS / 1000,
-        loop_wait: 10,
+        loop_wait: LOOP_WAIT_MS / 1000,
         retry_timeout: 10,
         ...MODES[mode],
         ...EXTRAS[extra],
@@ -55,3 +56,9 @@ export const SETUPS: readonly Setup[] = keysOf(LOSSES).flatMap((loss) =>
     })),
   ),
 )
+
+/** Whether a setup or a trial fits `SETUP/MEMBER/CALL/WAY`. Each part is a regular expression, and an empty or missing one matches all. */
+export function matches(pattern: string, name: string): boolean {
+  const parts = pattern.split('/')
+  return name.split('/').every((part, i) => new RegExp(`^(${parts[i] || '.*'})$`).test(part))
+}

@@ -1,12 +1,12 @@
-import { KEYS } from '../../../src/cluster/keys/view.ts'
 import { hasConfiguredTimeout } from '../fast-failover/incidents.ts'
 import { killAgent } from '../faults/processes.ts'
 import { perform, type Stage } from '../scenario.ts'
 import type { Filters } from '../world/filters.ts'
 import { type Call, deny, intercepting, type Way, waysOf } from './calls.ts'
 import type { Failure } from './failures.ts'
-import { whyIndispensable } from './indispensable.ts'
-import { type Setup, TTL_MS } from './setups.ts'
+import { indispensableIn } from './indispensable.ts'
+import { BOUND_MS, endsWithOneWriter, isPassedBackAndForth, showsObstacle, watchLock } from './judge.ts'
+import type { Setup } from './setups.ts'
 
 /** Members are named after their parts in the undisturbed failover. */
 type Target = 'old' | 'winner' | 'other' | 'all'
@@ -30,12 +30,6 @@ export interface Verdict {
   readonly excuse: string | null
   readonly trace: readonly string[]
 }
-
-/** This allows for the old primary's stall timeout and lease, for a winner that gives up, and for that winner's lease. */
-const BOUND_MS = 5 * TTL_MS
-/** A failover has ended when one server has acknowledged commits for longer than a lease. */
-const STEADY_MS = TTL_MS + 5000
-const LONGEST_GAP_MS = 3000
 
 interface Script {
   /** Handles the calls after the loss. */
@@ -123,7 +117,7 @@ export async function runTrial(trial: Trial, traceLines = 0): Promise<Verdict> {
   const script: Script = {
     onCall(call, { world }) {
       const isHit = typeof way === 'number' ? steps++ === way : isAway && hosts.includes(call.host.name)
-      if (isHit && isLasting && call.name === trial.failure.takesAlong) return deny(call, 'hangs', hung)
+      if (isHit && hasStruck && call.name === trial.failure.takesAlong) return deny(call, 'hangs', hung)
       if (!isHit || call.name !== trial.call) return call.proceed()
       if (!hasStruck) world.trace.add(call.host.name, `!!! ${trial.name}`)
       hasStruck = true
@@ -134,15 +128,18 @@ export async function runTrial(trial: Trial, traceLines = 0): Promise<Verdict> {
     },
     async afterLoss(stage) {
       const { violations, trace } = stage.world
-      const holders = watchHolders(stage)
+      const need = isLasting ? indispensableIn(trial) : null
+      const takings = watchLock(stage)
       const hasEnded = await endsWithOneWriter(stage)
       stage.expect(hasStruck, 'the call is made, as in the undisturbed failover')
       if (violations.found.length > 0) return
-      if (new Set(holders).size < holders.length - 1)
-        return violations.report('fails over', `the lock is passed back and forth: ${holders.join(', ')}`)
+      if (isPassedBackAndForth(takings, need))
+        return violations.report('fails over', `the lock is passed back and forth: ${takings.map(({ name }) => name)}`)
       if (hasEnded) return
-      excuse = isLasting ? whyIndispensable(trial) : null
-      if (excuse === null) return violations.report('fails over', 'no server commits steadily')
+      if (need === null) return violations.report('fails over', 'no server commits steadily')
+      if (!need.isUnreported && !(await showsObstacle(stage)))
+        return violations.report('fails over', 'no member shows a wait, problem or stall')
+      excuse = need.because
       trace.add('', `!!! ${trial.call} works again`)
       isAway = false
       for (const goOn of hung) goOn()
@@ -152,25 +149,4 @@ export async function runTrial(trial: Trial, traceLines = 0): Promise<Verdict> {
   const { violations, trace } = await losePrimary(trial.setup, script, traceLines)
   const [first] = violations
   return { fault: first ? `${first.invariant}: ${first.text}` : null, excuse, trace }
-}
-
-/** @returns a list that grows whenever the lock goes to another member */
-function watchHolders(stage: Stage): readonly string[] {
-  const holders: string[] = []
-  stage.world.store.tree.onChange((key, kind) => {
-    const { holder } = stage
-    if (key === KEYS.leader && kind !== 'renewed' && holder && holder !== holders.at(-1)) holders.push(holder)
-  })
-  return holders
-}
-
-function endsWithOneWriter(stage: Stage): Promise<boolean> {
-  const { scheduler, writer } = stage.world
-  let steady = { host: stage.primary, since: scheduler.now }
-  const isSteady = (): boolean => {
-    const [host, { now }] = [stage.primary, scheduler]
-    if (!host || host !== steady.host || now - writer.lastAckAt > LONGEST_GAP_MS) steady = { host, since: now }
-    return now - steady.since >= STEADY_MS
-  }
-  return stage.world.until(isSteady, BOUND_MS + STEADY_MS, 500)
 }
