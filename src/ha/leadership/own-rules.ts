@@ -1,7 +1,7 @@
 import { actionName } from '../../cluster/keys/failover-request.ts'
 import { clusterTimeline } from '../../cluster/keys/history.ts'
 import { isNofailover } from '../../cluster/keys/tags.ts'
-import { isSystemIdentifier, memberNamed } from '../../cluster/keys/view.ts'
+import { isSystemIdentifier, leaderMember, memberNamed } from '../../cluster/keys/view.ts'
 import type { OwnFacts } from './facts.ts'
 import { behindTimeline } from './race-rules.ts'
 import { info, type Rule, standBack, waitAtMost, waitWithoutEnd, warning } from './rule.ts'
@@ -14,13 +14,14 @@ export const OWN_RULES: readonly Rule<OwnFacts>[] = [
   {
     name: 'a member whose promotion has just failed leaves the lock to others',
     prevents: 'It takes the lock again at once, fails again, and no other member ever gets it.',
-    judge({ promotionFailedAt, freeSince, now, settings }) {
+    judge({ promotionFailedAt, lockedView, freeSince, now, settings }) {
       if (promotionFailedAt === null) return null
       const text =
         'This member stays out of elections for ttl, because its promotion or its pre_promote script has just failed'
       const because = 'it has just released the lock because its promotion or its pre-promote script failed'
       const waiting = waitAtMost('failed promotion', promotionFailedAt, { now, settings }, because, info(text))
-      if (waiting || freeSince <= promotionFailedAt) return waiting
+      const wasUnpromoted = lockedView !== null && leaderMember(lockedView)?.data.role === 'replica'
+      if (waiting || !wasUnpromoted) return waiting
       // The next winner gives up only after that wait. Without a head start for a third member, these two could pass the lock back and forth.
       const earlier = 'its last promotion has failed, and another member may not have tried yet'
       return waitAtMost(
