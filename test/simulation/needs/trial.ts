@@ -134,7 +134,10 @@ export async function runTrial(trial: Trial, traceLines = 0): Promise<Verdict> {
       stage.expect(hasStruck, 'the call is made, as in the undisturbed failover')
       if (violations.found.length > 0) return
       if (isPassedBackAndForth(takings, need))
-        return violations.report('fails over', `the lock is passed back and forth: ${takings.map(({ name }) => name)}`)
+        return violations.report(
+          'fails over',
+          `the lock is passed back and forth: ${takings.map(({ name }) => name).join(', ')}`,
+        )
       if (hasEnded) return
       if (need === null) return violations.report('fails over', 'no server commits steadily')
       if (!need.isUnreported && !(await showsObstacle(stage)))
