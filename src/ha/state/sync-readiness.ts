@@ -12,6 +12,8 @@ export interface SyncReadiness {
   readonly changedAtLsn: Lsn | null
   /** The `synchronous_standby_names` that this agent last wrote. A reload is outstanding while the server shows another. */
   readonly requested: string | null
+  /** Since when this primary has shown the placeholder although the agent has requested other names. */
+  readonly ignoredSince: Instant | null
   /** The `sync` key that this primary last accepted or tried to write. */
   readonly key: Key | null
   /** A write of the `sync` key had an unknown outcome, and can still arrive until the DCS has answered a later one. */

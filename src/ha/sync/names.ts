@@ -32,7 +32,7 @@ type Writer = Pick<Cycle, 'signal' | 'configuration' | 'memory'>
  * or upgraded cluster, a standby, or a primary without that key. The planner forgets what it knew about the server.
  */
 export async function resetNames(c: Writer, commits: 'hold commits' | 'release commits'): Promise<void> {
-  noteSync(c.memory, { key: null, requested: null, names: null })
+  noteSync(c.memory, { key: null, requested: null, ignoredSince: null, names: null })
   await c.configuration.setSynchronousStandbyNames(commits === 'hold commits' ? STRICT_PLACEHOLDER : null, c.signal)
 }
 

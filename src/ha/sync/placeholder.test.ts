@@ -121,3 +121,22 @@ test("if PostgreSQL ignores the reload that should replace the placeholder with 
     assert.deepEqual(steps, isStrict ? [] : ['sync a::0', 'names none'])
   }
 })
+
+for (const [voter, waitMs] of [
+  [null, 0],
+  ['b', 10_000],
+] as const)
+  test(`an agent that has not promoted its primary also gives up the standbys after an ignored reload, ${voter ? 'after retry_timeout if the sync key names one' : 'at once if the sync key names none'}, except in strict mode`, async () => {
+    for (const isStrict of [false, true]) {
+      const s = standby({ ...ON, synchronous_mode_strict: isStrict }).primary()
+      s.keys.set('sync', printJson({ leader: 'a', sync_standby: voter }))
+      s.caughtUp = ['b']
+      showing(s, { synchronousStandbyNames: STRICT_PLACEHOLDER })
+      await s.cycle()
+      assert.deepEqual([s.did('names b'), s.did('names none')], [true, false])
+      assert.equal(s.ha.alarm.at, isStrict ? null : s.nowMs + waitMs)
+      s.nowMs += waitMs
+      await s.cycle()
+      assert.equal(s.did('names none'), !isStrict)
+    }
+  })

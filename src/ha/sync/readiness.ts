@@ -6,6 +6,7 @@ export const NO_READINESS: SyncReadiness = {
   names: null,
   changedAtLsn: null,
   requested: null,
+  ignoredSince: null,
   key: null,
   isWriteOpen: false,
   strictWarned: false,

@@ -2,7 +2,7 @@ import { STRICT_PLACEHOLDER } from '../../cluster/connections/standby-names.ts'
 import { isSyncLeader } from '../../cluster/keys/sync-state.ts'
 import { NameSet } from '../../cluster/name-set.ts'
 import { minimumSync, syncMode } from '../../cluster/settings/settings.ts'
-import { elapsedMs, later } from '../../cluster/time.ts'
+import { elapsedMs, type Instant, later } from '../../cluster/time.ts'
 import { waitOf } from '../admission/catch-up.ts'
 import { keepsStandbys } from '../admission/rule.ts'
 import { observation } from '../local-server.ts'
@@ -40,7 +40,11 @@ export async function syncStep(c: SyncScope & Pick<Cycle, 'alarm' | 'problems'>)
   const waitedMs = awaitedMs(c)
   if (!seen.inRecovery && (!isAlone || waitedMs >= c.settings.retryTimeoutMs)) noteAwaited(c.memory, null)
   const policy = policyOf(c)
-  const isCatchingUp = await reconcile(c, policy, ignoresReloads(c, seen.text) ? NO_STANDBYS : seen.goal)
+  const ignoresReloads = c.clock.now() >= (watchReload(c, seen.text) ?? Number.POSITIVE_INFINITY)
+  const isCatchingUp = await reconcile(c, policy, ignoresReloads ? NO_STANDBYS : seen.goal)
+  const after = isHeld && !ignoresReloads ? await observation(c) : null
+  const givesUpAt = after && watchReload(c, after.synchronousStandbyNames)
+  if (givesUpAt !== null) c.alarm.set(givesUpAt)
   await reportDelayedCommits(c, policy.isStrict && isAlone)
   // The agent polls, because no event says that a standby has begun to stream or has caught up, and commits may be blocked until that standby is in
   // `synchronous_standby_names`.
@@ -51,12 +55,16 @@ export async function syncStep(c: SyncScope & Pick<Cycle, 'alarm' | 'problems'>)
 
 /**
  * After an error in a configuration file, PostgreSQL ignores reloads, and a promoted standby keeps its placeholder. No standby can then
- * confirm a commit, so without strict mode this primary goes on as if it had none.
+ * confirm a commit, so without strict mode this primary goes on as if it had none. The reload may only be slow, so it gets `retry_timeout` if
+ * the standbys would have to leave the `sync` key. That time counts from this agent's own request, because another agent may have promoted the server.
+ * @returns when this primary gives up its standbys; `null`: no reload is outstanding, or strict mode forbids that
  */
-function ignoresReloads({ memory, settings, clock }: SyncScope, shown: string): boolean {
-  const { requested, promotingAt } = memory.sync
-  const isOverdue = promotingAt !== null && elapsedMs(promotingAt, clock.now()) >= settings.retryTimeoutMs
-  return minimumSync(settings) === 0 && shown === STRICT_PLACEHOLDER && (requested ?? shown) !== shown && isOverdue
+function watchReload({ memory, settings, clock, view }: SyncScope, shown: string): Instant | null {
+  const isIgnored = shown === STRICT_PLACEHOLDER && (memory.sync.requested ?? shown) !== shown
+  const ignoredSince = isIgnored ? (memory.sync.ignoredSince ?? clock.now()) : null
+  noteSync(memory, { ignoredSince })
+  if (ignoredSince === null || minimumSync(settings) > 0) return null
+  return later(ignoredSince, view.sync.voters.length > 0 ? settings.retryTimeoutMs : 0)
 }
 
 /** Builds the planner's policy. A new primary stops waiting for standbys if no member is left that could be one, or if its wait has timed out. */
