@@ -38,14 +38,15 @@ export function walWanted(c: FactScope, seen: Observation | null): WalSearchRequ
   const { postgres, memory } = c
   const member = leaderMember(c.view)
   if (member?.data.state !== 'running' || member.name === c.name) return null
-  if (postgres.role !== 'replica' || !postgres.isAlive()) return null
+  const failsToStart = memory.start.failed && !postgres.isAlive()
+  if (postgres.role !== 'replica' || !(postgres.isAlive() || failsToStart)) return null
   const followed = chooseUpstream(c)
   if (!followed || isUnrepaired(memory.divergence)) return null
   const sources = {
     leader: { kind: 'member', member },
     upstream: upstreamName(followed) === member.name ? null : followed,
   } as const
-  if (isStarting(postgres.state)) return { ...sources, end: null }
+  if (failsToStart || isStarting(postgres.state)) return { ...sources, end: null }
   if (!seen?.inRecovery || getsWal(seen) || seen.replayDelayed || seen.replayPaused) return null
   const end = observedWalEnd(seen)
   return end === null ? null : { ...sources, end }
@@ -67,7 +68,9 @@ export async function proveData(
   if (mayHoldRealData(verdict)) return verdict
   const isWithin = bound.timeline <= theirs.timeline && (end ?? bound.lsn) <= theirs.lsn
   if (verdict === 'replaceable' && found.because === 'same-timeline' && isWithin) return 'replaceable'
-  return blocksStart && !found.needed ? 'inconsistent' : 'unproven'
+  if (found.needed) return 'unproven'
+  if (blocksStart) return 'inconsistent'
+  return c.postgres.isAlive() && theirs.timeline > local.timeline + 1 ? 'superseded' : 'unproven'
 }
 
 export function rebuildFacts(c: FactScope, { end }: WalSearchRequest, wal: RemovedWal, data: Proof): RebuildFacts {

@@ -272,3 +272,55 @@ test('the new copy is not made from a clonefrom replica that gets no WAL either'
     assert.ok(s.said(`bootstrapped ${source}`), source)
   }
 })
+
+const KEPT = ['stop immediate', 'set data aside as kept', 'clone']
+
+/** A replica on timeline 1 whose leader is on timeline 3, and left timeline 1 at `fork`. */
+function twoPromotionsBehind(fork = 2000): Scene {
+  const s = stuck()
+  const history = [fork, 3000].map((at, i) => ({ timeline: timeline(i + 1), switchpoint: lsn(at), reason: '' }))
+  s.server.rewindSource = {
+    kind: 'primary',
+    systemIdentifier: SYSTEM_ID,
+    timeline: timeline(3),
+    lsn: lsn(5000),
+    history,
+  }
+  return s
+}
+
+test('a replica that missed two promotions and lacks WAL gets one new copy, and its old data are kept', async () => {
+  const s = twoPromotionsBehind()
+  assert.match(await run(s, 40, 60_000), /its last copy has not streamed either/)
+  assert.deepEqual(changes(s), KEPT)
+})
+
+test('a replica that missed two promotions stays as it is if it has diverged, in a pause, and with rebuild_replicas off', async () => {
+  for (const [s, told] of [
+    [twoPromotionsBehind(900), NO_PROOF],
+    [twoPromotionsBehind().config({ rebuild_replicas: true, pause: true }), /the cluster is paused$/],
+    [twoPromotionsBehind().config({}), /is off\. It may hold the real data.*data-safety\.md$/],
+  ] as const) {
+    assert.match(await run(s, 12), told)
+    assert.deepEqual(changes(s), [], String(told))
+  }
+})
+
+test('data without proof get no new copy unless they can be kept for good', async () => {
+  for (const fate of [{ kind: 'refused', reason: 'no room' }, { kind: 'overwritten' }, { kind: 'replaced' }])
+    for (const s of [inconsistent(leader(5000, 2000)), twoPromotionsBehind()]) {
+      Object.assign(s.ha.copies, { fateOfOldData: async () => fate })
+      assert.match(await run(s, 20), /rebuild 1 changed nothing/)
+      assert.deepEqual(changes(s), [], fate.kind)
+    }
+})
+
+test('a replica whose starts fail is rebuilt, keeping its old data, only if it can never become consistent', async () => {
+  for (const blocksStart of [true, false]) {
+    const s = stuck()
+    Object.assign(s.server, { alive: false, state: 'stopped', starts: false, walSearch: { ...REMOVED, blocksStart } })
+    const text = await run(s, 40, 4000)
+    assert.deepEqual(changes(s), blocksStart ? KEPT : [])
+    if (!blocksStart) assert.equal(text, '')
+  }
+})

@@ -104,6 +104,11 @@ async function actOnSearch(c: RebuildScope, wanted: WalSearchRequest): Promise<C
     change(memory, { claim: null, problem: otherCause(wanted, wal, judged, rewindObstacle) })
     return null
   }
+  // A start can fail for many reasons that a new copy would not cure, and `cannot_start` names them.
+  if (!c.postgres.isAlive() && !wal.blocksStart) {
+    change(memory, { claim: null, problem: null })
+    return null
+  }
   const data = found.data ?? (await proveData(c, wanted, wal))
   if (memory.rebuild.found === found) change(memory, { found: { ...found, data } })
   const facts = rebuildFacts(c, wanted, wal, data)

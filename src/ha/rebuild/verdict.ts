@@ -24,31 +24,50 @@ export interface RebuildFacts {
 
 const REASON_MAX = 100
 
+/** The data that a rebuild may replace, with what `status` says if `rebuild_replicas` is on, and if it is off. */
+const REBUILDABLE = {
+  replaceable: {
+    on: 'The leader has all its commits, and it is being rebuilt',
+    off: 'The leader has all its commits, and a new copy helps: matriarchctl reinit',
+  },
+  inconsistent: {
+    on: 'It cannot start without that WAL, so it is being rebuilt, and its old data are kept',
+    off: 'It cannot start without that WAL. Copy its data directory, then run matriarchctl reinit',
+  },
+  superseded: {
+    on: 'It is on an earlier timeline than the leader, so it is being rebuilt, and its old data are kept',
+    off: adviceOn('unproven', ''),
+  },
+} as const
+
+function isRebuildable(data: Proof): data is keyof typeof REBUILDABLE {
+  return data in REBUILDABLE
+}
+
+function wordsOn(data: Proof, setting: 'on' | 'off'): string {
+  return isRebuildable(data) ? REBUILDABLE[data][setting] : adviceOn(data, '')
+}
+
 /**
  * The reasons why a standby whose WAL is gone is not rebuilt. The first one that applies counts. Doubts about the data come first, so that
- * `off` and the later reasons, which lead to a new copy, are reported only once the leader is proven to have the standby's commits.
+ * `off` and the later reasons, which lead to a new copy, are reported only for data that a new copy may replace.
  */
 const REFUSALS = {
   'archive may have it': ({ wal }) =>
     wal.archiveDoubt && `the archive may have it: ${wal.archiveDoubt}. Repair the access to it`,
   'standby cluster': ({ settings }) =>
     settings.standbyCluster && 'a standby cluster makes no new copy by itself. See docs/data-safety.md',
-  'no proof': ({ data }) =>
-    data !== 'replaceable' && data !== 'inconsistent' && adviceOn(data, '').replace(/^It/, 'it'),
+  'no proof': ({ data }) => !isRebuildable(data) && adviceOn(data, '').replace(/^It/, 'it'),
   'other cause': ({ hadOtherCause }) =>
     hadOtherCause && `it did not stream while that WAL was still there. ${adviceOn('unproven', '')}`,
   delayed: ({ wal }) => wal.isDelayed && 'it is a delayed replica, and a new copy would end its view of the past',
   'last slots': ({ lastSlots }) => lastSlots,
   'checksum failures': ({ damagedMember }) =>
     damagedMember && `${damagedMember} has checksum failures, so this member may have the only intact pages`,
-  off: ({ settings, data }) =>
-    !settings.rebuildsReplicas &&
-    (data === 'replaceable'
-      ? 'rebuild_replicas is off. The leader has all its commits, and a new copy helps: matriarchctl reinit'
-      : 'rebuild_replicas is off. It cannot start without that WAL. Copy its data directory, then run matriarchctl reinit'),
+  off: ({ settings, data }) => !settings.rebuildsReplicas && `rebuild_replicas is off. ${wordsOn(data, 'off')}`,
   paused: ({ settings }) => settings.paused && 'the cluster is paused',
   'kept before': ({ backoff, data }) =>
-    data === 'inconsistent' &&
+    data !== 'replaceable' &&
     backoff?.hasKeptData === true &&
     'its last copy has not streamed either, and more kept data would fill the disk. See docs/data-safety.md',
   backoff: ({ backoff, now }) =>
@@ -72,10 +91,7 @@ export function judgeRebuild(facts: RebuildFacts): RebuildVerdict {
     const because = REFUSALS[refusal](facts)
     if (because) return { kind: 'refused', refusal, text: `${lack}. Not rebuilt: ${because}` }
   }
-  const text =
-    facts.data === 'replaceable'
-      ? `${lack}. The leader has all its commits, and it is being rebuilt`
-      : `${lack}. It cannot start without that WAL, so it is being rebuilt, and its old data are kept`
+  const text = `${lack}. ${wordsOn(facts.data, 'on')}`
   return { kind: facts.turn.kind === 'go' ? 'rebuild' : 'claim', text }
 }
 

@@ -42,6 +42,8 @@ export async function replaceData(
   const fate = await fateOfOldData(ha, source, { basebackupOnly, keepsOldData }, signal)
   if (signal.aborted || (fate.kind === 'refused' && isReplaced(ha, source))) return { kind: 'called off' }
   if (fate.kind === 'refused') return fate
+  // A directory that could not be read just now counts as having nothing to keep, and the copy would empty it.
+  if (keepsOldData && fate.kind !== 'kept') return { kind: 'obstacle', reason: 'the old data cannot be set aside' }
   if (isStillDue && (!(await isStillDue()) || signal.aborted)) return { kind: 'called off' }
   const stop = { mode: 'immediate', checkpoint: false, limitMs: ha.memory.settings.retryTimeoutMs } as const
   // A repair of a divergence must not stop a server that has been promoted since the divergence was found. `reinit` still stops a primary that has

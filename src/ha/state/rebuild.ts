@@ -6,11 +6,12 @@ import type { WalEnd } from '../../cluster/wal/wal-end.ts'
 import type { DataVerdict } from '../recovery/data-verdict.ts'
 
 /**
- * Whether a new copy may replace the local data. `replaceable`: the leader has all the local WAL, on the same timeline. `inconsistent`: the local
- * data can never be opened or promoted, and it is neither proven nor disproven that the leader has their WAL. Such data may be replaced only if they
- * are set aside and kept.
+ * Whether a new copy may replace the local data. `replaceable`: the leader has all the local WAL, on the same timeline. In two more cases that is
+ * neither proven nor disproven, and the data may be replaced only if they are set aside and kept:
+ * - `inconsistent`: the local data can never be opened or promoted.
+ * - `superseded`: the leader is at least two timelines ahead, and its history left the local timeline only after the local position.
  */
-export type Proof = DataVerdict | 'inconsistent'
+export type Proof = DataVerdict | 'inconsistent' | 'superseded'
 
 /**
  * What a standby knows about why it gets no WAL, and about its rebuild (the automatic replacement of its data by a new copy). Written only by
@@ -40,7 +41,7 @@ export interface Rebuild {
 
 export interface Stuck {
   readonly leader: string
-  /** Where the standby's WAL ends; `null`: the server is starting, and cannot be asked. */
+  /** Where the standby's WAL ends; `null`: the server is starting or fails to start, and cannot be asked. */
   readonly end: WalEnd | null
   readonly since: Instant
 }
