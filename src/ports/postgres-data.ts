@@ -15,6 +15,8 @@ export interface DataDirectory {
   /** Whether recovery.conf, recovery.signal or standby.signal exists. */
   hasRecoverySignal(): Promise<boolean>
   hasBackupLabel(): Promise<boolean>
+  /** Whether an agent has saved a cluster's dynamic configuration in these data. An unreadable file counts. */
+  readonly hasSavedConfiguration?: boolean
   /** Reads the history file of a timeline from pg_wal, with its modification time (ISO 8601, local zone); `null` if it is unreadable. */
   timelineHistory(timeline: Timeline): Promise<TimelineHistory | null>
   /** Positions of the shutdown checkpoint of a stopped server; `null` when it is not cleanly shut down. */

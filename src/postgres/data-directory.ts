@@ -1,9 +1,11 @@
+import { existsSync } from 'node:fs'
 import { readFile, stat } from 'node:fs/promises'
 import { join } from 'node:path'
 import type { Role } from '../cluster/instance.ts'
 import { isSystemIdentifier } from '../cluster/keys/view.ts'
 import { localTimestamp, printTimestamp } from '../cluster/text/timestamp.ts'
 import { historyFileName, parseTimelineHistory, type Timeline } from '../cluster/wal/timeline.ts'
+import { cachePath } from '../config/cache.ts'
 import { walFolder } from '../pg-tools/history-files.ts'
 import type {
   ControlData,
@@ -74,6 +76,10 @@ export class LocalDataDirectory implements DataDirectory {
 
   hasBackupLabel(): Promise<boolean> {
     return exists(join(this.path, 'backup_label'))
+  }
+
+  get hasSavedConfiguration(): boolean {
+    return existsSync(cachePath(this.path))
   }
 
   /** The role that a server would have if it were started on this directory as it is (spec postgres.md 1.2). */

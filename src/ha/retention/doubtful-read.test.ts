@@ -110,3 +110,16 @@ test('a primary retains the slot of an absent member again after the DCS has los
   }
   assert.deepEqual(kept, [...Array<boolean>(11).fill(true), false, false, false])
 })
+
+test('a standby cluster that begins with the data of another server may drop their slots at once, but one whose DCS was emptied waits for ttl', async () => {
+  for (const wasInCluster of [false, true]) {
+    const s = new Scene().config({ standby_cluster: { host: 'source' } })
+    for (const key of [...s.keys.keys()].filter((one) => one !== 'config')) s.keys.delete(key)
+    Object.defineProperty(s.ha.callbacks, 'attempted', { value: true })
+    Object.assign(s.ha.dataDirectory, { hasSavedConfiguration: wasInCluster })
+    const mayDrop = cycles(s)
+    await s.cycle()
+    while (s.ha.actions.running) await Promise.resolve()
+    assert.deepEqual([await mayDrop(15_000), await mayDrop(15_000)], [!wasInCluster, true])
+  }
+})

@@ -98,7 +98,7 @@ async function examineFiles(c: Cycle): Promise<Found> {
   if (obstacle) return { server: 'unusable', obstacle }
   if (await isLeftToRecover(c)) return { server: 'restoring' }
   // Without `initialize` the DCS has lost keys. A new agent has no earlier read to compare with, but its data show that the cluster had keys.
-  if (isEmptied) doubtRead(c)
+  if (isEmptied && !beginsStandbyCluster(c)) doubtRead(c)
   await learnWalOnDisk(c)
   await settleDoubt(c)
   if (postgres.isAlive()) return { server: 'running' }
@@ -106,6 +106,14 @@ async function examineFiles(c: Cycle): Promise<Found> {
   saw(c, 'PostgreSQL is not running', { role: postgres.role, state: postgres.state, holdsLock: holdsLock(c) })
   postgres.settle(c.settings.paused ? 'stopped' : 'crashed')
   return { server: 'stopped' }
+}
+
+/**
+ * Whether these data are the first of a new standby cluster, which has had no keys to lose. Their slots are those of the server that they were
+ * taken from. A member of an existing cluster has saved its dynamic configuration.
+ */
+function beginsStandbyCluster(c: Pick<Cycle, 'settings' | 'dataDirectory'>): boolean {
+  return c.settings.standbyCluster !== null && c.dataDirectory.hasSavedConfiguration === false
 }
 
 /**
