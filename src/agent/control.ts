@@ -147,6 +147,7 @@ function memberStatus({
     version,
     role: postgres.role,
     state: postgres.state,
+    stateSince: postgres.stateSince,
     holdsLock: isLeader(ha),
     isClosed: isClosed(),
     awaitsStandbys: syncMode(settings) !== 'off' && postgres.role !== 'primary',

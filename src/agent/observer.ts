@@ -24,7 +24,8 @@ export class Observer {
   }
 
   async observe(maxAgeMs: number, budget: Budget): Promise<ObservationOutcome> {
-    if (elapsedMs(this.#lastAt, this.#clock.now()) <= maxAgeMs) return this.#last
+    // A failure is not reused, because the server may have opened since.
+    if (this.#last.kind === 'observed' && elapsedMs(this.#lastAt, this.#clock.now()) <= maxAgeMs) return this.#last
     this.#running ??= this.#query()
     const outcome = await Promise.race([this.#running, aborted(budget.signal)])
     return outcome ?? { kind: 'unreachable', reason: 'no answer in time' }

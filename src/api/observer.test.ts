@@ -160,3 +160,52 @@ test('after a change of role, a REST request makes the agent query PostgreSQL an
   for (const role of ['promoted', 'primary'] as const) await observer.recent(statusOf({ role }), 2_000)
   assert.deepEqual(ages, [500, 0])
 })
+
+describe('a server that comes up', () => {
+  const REFUSES = async (): Promise<ObservationOutcome> => ({ kind: 'unreachable', reason: 'starting up' })
+
+  test('is shown by the first request after it has opened, although it has just refused a query', async () => {
+    const { observer, agent } = world()
+    const { look } = agent
+    agent.look = REFUSES
+    assert.equal(shown(await observer.recent(statusOf({ state: 'starting' }), 200)), 'failed')
+    agent.look = look
+    assert.equal(shown(await observer.recent(statusOf({ state: 'starting' }), 200)), 1)
+  })
+
+  test('is asked again if it refuses a query that began before the request', async () => {
+    const { observer, agent, clock } = world()
+    const { look } = agent
+    agent.look = () => clock.sleep(100, new AbortController().signal).then(REFUSES)
+    const early = observer.recent(statusOf({ state: 'starting' }), 200)
+    await clock.advance(50)
+    agent.look = look
+    const late = observer.recent(statusOf({ state: 'starting' }), 200)
+    await clock.advance(50)
+    assert.deepEqual([shown(await early), shown(await late)], ['failed', 1])
+  })
+
+  test('gets more time for its first answer than for later ones', async () => {
+    const { observer, agent, clock } = world()
+    const { look } = agent
+    agent.look = (...asked) => clock.sleep(1_500, new AbortController().signal).then(() => look(...asked))
+    const status = statusOf({ stateSince: clock.now() })
+    for (const expected of [1, 'failed']) {
+      const asked = observer.recent(status, 200)
+      await clock.advance(200)
+      await clock.advance(1_300)
+      assert.equal(shown(await asked), expected)
+    }
+  })
+
+  test('and hangs delays requests only until the hang is known', async () => {
+    const { observer, agent, clock } = world()
+    agent.look = HANGS
+    const status = statusOf({ state: 'starting', stateSince: clock.now() })
+    for (const waitMs of [2_500, 250]) {
+      const asked = observer.recent(status, 200)
+      await clock.advance(waitMs)
+      assert.equal(shown(await asked), 'failed')
+    }
+  })
+})

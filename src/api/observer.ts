@@ -1,5 +1,5 @@
 import { errorText } from '../cluster/text/error-text.ts'
-import { elapsedMs, type Instant, later } from '../cluster/time.ts'
+import { elapsedMs, type Instant, LONG_AGO, later } from '../cluster/time.ts'
 import type { Clock } from '../ports/clock.ts'
 import type { AgentControl, MemberStatus } from '../ports/control.ts'
 import type { ObservationOutcome } from '../ports/postgres-sql.ts'
@@ -14,6 +14,10 @@ const PATIENCE_WHEN_FAILED_MS = 250
 /** The timeout of `fresh`. It is below the 2 s that other members wait for this member's status in an election, to leave time for the network. */
 const FRESH_LIMIT_MS = 1_800
 const FRESH_MAX_AGE_MS = 10
+/** The first query after a start needs a new session and finds cold caches, so every caller waits at least this long for it. */
+const FIRST_ANSWER_MS = 2_000
+/** A server counts as just started for this long. */
+const JUST_STARTED_MS = 10_000
 
 interface Seen {
   readonly outcome: ObservationOutcome
@@ -51,7 +55,7 @@ export class Observer {
       if (age > SHARED_FOR_MS / 2) void this.#refresh(status)
       if (age <= SHARED_FOR_MS) return lookOf(last.outcome)
     }
-    return this.#wait(status, patienceMs)
+    return this.#wait(status, this.#isComingUp(status) ? Math.max(patienceMs, FIRST_ANSWER_MS) : patienceMs)
   }
 
   /** Makes a new observation for this request, because peers decide an election by the answer. */
@@ -59,19 +63,32 @@ export class Observer {
     if (!isWorthAsking(status.state)) return NOT_ASKED
     const at = this.#clock.now()
     const outcome = await this.#ask(FRESH_MAX_AGE_MS, FRESH_LIMIT_MS)
-    this.#last = { outcome, at, role: status.role, state: status.state }
+    this.#remember(outcome, at, status)
     return lookOf(outcome)
   }
 
+  /** Whether the server is starting or has just started, and has neither answered nor hung since. */
+  #isComingUp({ state, stateSince = LONG_AGO }: MemberStatus): boolean {
+    const isKnown = this.#last?.state === state && this.#last.at >= stateSince
+    return !isKnown && (state !== 'running' || elapsedMs(stateSince, this.#clock.now()) < JUST_STARTED_MS)
+  }
+
+  /** A server refuses queries while it starts, and may open at any moment. So such a refusal answers no later request, and is no sign of a hang. */
+  #remember(outcome: ObservationOutcome, at: Instant, { role, state }: MemberStatus): void {
+    const isRefusal = outcome.kind === 'unreachable' && elapsedMs(at, this.#clock.now()) < SHARED_FOR_MS
+    this.#last = isRefusal && state !== 'running' ? null : { outcome, at, role, state }
+  }
+
   async #wait(status: MemberStatus, patienceMs: number): Promise<Look> {
-    // A server refuses queries while it starts. That is no sign that it hangs once it runs.
     const hasFailed = this.#last?.outcome.kind === 'unreachable' && this.#last.state === status.state
+    const isJoined = this.#running !== null
     const running = this.#refresh(status)
     const waited = elapsedMs(running.since, this.#clock.now())
     const limitMs = hasFailed ? Math.max(0, PATIENCE_WHEN_FAILED_MS - waited) : patienceMs
     const timer = new AbortController()
     const inTime = await Promise.race([
-      running.done.then(() => true),
+      // A starting server may have refused the shared query before this request came, so it is asked once more.
+      running.done.then(() => (isJoined && !this.#last ? this.#refresh(status).done : undefined)).then(() => true),
       this.#clock.sleep(limitMs, timer.signal).then(() => false),
     ])
     timer.abort()
@@ -82,10 +99,11 @@ export class Observer {
   #refresh(status: MemberStatus): { readonly done: Promise<void>; readonly since: Instant } {
     if (this.#running) return this.#running
     const at = this.#clock.now()
-    // The agent caches observations too, and its last one may be from before a change of role.
-    const maxAgeMs = (this.#last ?? status).role === status.role ? SHARED_FOR_MS / 2 : 0
+    // The agent caches observations too, and its last one may be from before a change of role or state.
+    const { role, state } = this.#last ?? status
+    const maxAgeMs = role === status.role && state === status.state ? SHARED_FOR_MS / 2 : 0
     const done = this.#ask(maxAgeMs, LOOK_LIMIT_MS).then((outcome) => {
-      this.#last = { outcome, at, role: status.role, state: status.state }
+      this.#remember(outcome, at, status)
       this.#running = null
     })
     this.#running = { done, since: at }

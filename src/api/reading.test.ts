@@ -73,6 +73,15 @@ describe('6 health checks', () => {
     assert.equal(JSON.parse(answer.body).state, 'unknown')
   })
 
+  test('/primary fails if the lease has ended while the request waited for PostgreSQL', async () => {
+    const agent = fakeAgent()
+    agent.look = async () => {
+      agent.current = statusOf({ holdsLock: false })
+      return { kind: 'unreachable', reason: 'stopping' }
+    }
+    assert.equal((await ask('GET /primary', undefined, { agent })).status, 503)
+  })
+
   test('a replica whose PostgreSQL hangs fails its check after 2 s', async () => {
     const agent = fakeAgent(replicaStatus(), replicaSeen())
     agent.look = HANGS

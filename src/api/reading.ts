@@ -21,15 +21,21 @@ const PATIENCE_FOR_DETAILS_MS = 200
 /** Serves health checks, and every path that has no handler of its own (spec rest-api.md 6). */
 export const healthCheck: ReadingHandler = (request, call) => {
   const { status, observer } = call
-  if (isDecidedByLock(request, status)) {
-    const look =
-      request.method === 'GET' ? observer.recent(status, PATIENCE_FOR_DETAILS_MS) : { kind: 'failed' as const }
-    return whenSeen(look, (seen) => healthAnswer(request, call, seen))
-  }
-  return whenSeen(observer.recent(status, PATIENCE_MS), (seen) => healthAnswer(request, call, seen))
+  const isByLock = isDecidedByLock(request, status)
+  if (isByLock && request.method !== 'GET') return healthAnswer(request, call, { kind: 'failed' })
+  const look = observer.recent(status, isByLock ? PATIENCE_FOR_DETAILS_MS : PATIENCE_MS)
+  if (!(look instanceof Promise)) return healthAnswer(request, call, look)
+  // The lease may have ended during the wait.
+  return look.then((seen) =>
+    healthAnswer(request, { statusText: call.statusText, status: call.control.status() }, seen),
+  )
 }
 
-function healthAnswer(request: ApiRequest, { status, statusText }: ReadingCall, look: Look): ApiResponse {
+function healthAnswer(
+  request: ApiRequest,
+  { status, statusText }: Pick<ReadingCall, 'status' | 'statusText'>,
+  look: Look,
+): ApiResponse {
   const picture = takePicture(status, look)
   const code = healthCode(request, picture)
   return request.method === 'GET' ? jsonText(code, statusText.of(status, look)) : bare(code)

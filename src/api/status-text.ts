@@ -10,6 +10,7 @@ const IS_SHOWN: Readonly<Record<keyof MemberStatus, boolean>> = {
   version: true,
   role: true,
   state: true,
+  stateSince: false,
   holdsLock: false,
   isClosed: false,
   awaitsStandbys: false,

@@ -50,6 +50,7 @@ export interface MemberStatus {
   readonly version: string
   readonly role: Role
   readonly state: InstanceState
+  readonly stateSince?: Instant
   /** The lease has not run out: this member is the leader now. */
   readonly holdsLock: boolean
   /** This cluster is the old or the new cluster of a major upgrade, and takes no clients now. */
