@@ -5,7 +5,7 @@ import type { ObservationOutcome } from '../ports/postgres-sql.ts'
 import { Observer } from './observer.ts'
 import type { Look } from './picture.ts'
 import { ManualClock, settle } from './testing/clocks.ts'
-import { fakeAgent, primarySeen, replicaStatus, statusOf } from './testing/fake-agent.ts'
+import { fakeAgent, primarySeen, replicaSeen, replicaStatus, statusOf } from './testing/fake-agent.ts'
 
 /** Fakes a server that shows a higher WAL position at every observation. */
 function world() {
@@ -208,4 +208,14 @@ describe('a server that comes up', () => {
       assert.equal(shown(await asked), 'failed')
     }
   })
+})
+
+test('during a promotion no request gets an earlier observation of the standby, which has no timeline by then', async () => {
+  const { observer, agent } = world()
+  const { look } = agent
+  agent.look = async () => ({ kind: 'observed', observation: replicaSeen() })
+  await observer.recent(statusOf({ role: 'promoted' }), 200)
+  agent.look = look
+  assert.equal(shown(await observer.recent(statusOf({ role: 'promoted' }), 200)), 1)
+  assert.deepEqual(agent.asked.at(-1), ['observe', 0])
 })

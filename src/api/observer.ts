@@ -49,8 +49,7 @@ export class Observer {
   recent(status: MemberStatus, patienceMs: number): Look | Promise<Look> {
     if (!isWorthAsking(status.state)) return NOT_ASKED
     const last = this.#last
-    // An observation from before a change of role or state says nothing about the present.
-    if (last && last.role === status.role && last.state === status.state) {
+    if (last && stillHolds(last, status)) {
       const age = elapsedMs(last.at, this.#clock.now())
       if (age > SHARED_FOR_MS / 2) void this.#refresh(status)
       if (age <= SHARED_FOR_MS) return lookOf(last.outcome)
@@ -100,8 +99,7 @@ export class Observer {
     if (this.#running) return this.#running
     const at = this.#clock.now()
     // The agent caches observations too, and its last one may be from before a change of role or state.
-    const { role, state } = this.#last ?? status
-    const maxAgeMs = role === status.role && state === status.state ? SHARED_FOR_MS / 2 : 0
+    const maxAgeMs = !this.#last || stillHolds(this.#last, status) ? SHARED_FOR_MS / 2 : 0
     const done = this.#ask(maxAgeMs, LOOK_LIMIT_MS).then((outcome) => {
       this.#remember(outcome, at, status)
       this.#running = null
@@ -127,6 +125,15 @@ export class Observer {
       limit.done()
     }
   }
+}
+
+/**
+ * An observation from before a change of role or state says nothing about the present. Nor does one of a standby that is being promoted,
+ * because the agent learns only later that the promotion has ended.
+ */
+function stillHolds({ outcome, role, state }: Seen, status: MemberStatus): boolean {
+  const isPromoting = role === 'promoted' && outcome.kind === 'observed' && outcome.observation.inRecovery
+  return role === status.role && state === status.state && !isPromoting
 }
 
 function lookOf(outcome: ObservationOutcome): Look {

@@ -24,22 +24,28 @@ before(async () => {
 after(() => cluster?.destroy())
 
 story(
-  'as soon as a crashed primary answers queries again, its health checks and metrics show its timeline',
+  'as soon as a crashed primary is a primary again, its health checks and metrics show its timeline',
   () => cluster,
   async () => {
     const primary = cluster.member('n1')
+    const paths = ['/', '/health', '/metrics', '/patroni']
+    const rounds = [true, true, false, false].flatMap((isSettled) => paths.map((path) => ({ path, isSettled })))
     const lacking: string[] = []
-    for (const path of ['/', '/health', '/metrics', '/patroni'].flatMap((one) => [one, one])) {
+    for (const { path, isSettled } of rounds) {
       const killed = primary.postmasterPid()
       primary.killPostmaster()
-      await until('the server is back', LIMIT_MS, async () => {
+      const [wal] = await until('the server is a primary again', LIMIT_MS, async () => {
         // This request stands for a load balancer, which also asks while the server starts.
         await primary.rest('GET', '/')
-        return primary.postmasterPid() !== killed && primary.sql('SELECT 1')
+        return primary.postmasterPid() !== killed && primary.sql('SELECT pg_walfile_name(pg_current_wal_lsn()) AS name')
       })
       const text = (await primary.rest('GET', path))?.text ?? ''
-      if (!/"timeline": 1|^patroni_postgres_timeline\S* 1$/m.test(text)) lacking.push(`${path}: ${text.slice(0, 60)}`)
-      await cluster.healthy(LIMIT_MS)
+      const shown = /(?:"timeline":|^patroni_postgres_timeline\S*) (\w+)/m.exec(text)?.[1]
+      if (Number(shown) !== Number.parseInt(String(wal?.['name']).slice(0, 8), 16))
+        lacking.push(`${path} shows ${shown}: ${text.slice(0, 120)}`)
+      const from = primary.logSize()
+      // Kills in quick succession can make the agent start a standby and promote it, so the test has both kinds.
+      if (isSettled) await until('a quiet cycle', LIMIT_MS, () => primary.logSince(from).includes('no action'))
     }
     assert.deepEqual(lacking, [])
   },
@@ -47,7 +53,7 @@ story(
 )
 
 story(
-  'a standby cluster that begins with existing data drops their slots without waiting for ttl, but keeps its slots when it finds the DCS empty',
+  'a standby cluster that begins with existing data or a file copy drops their slots without waiting for ttl, but keeps its slots when it finds the DCS empty',
   () => cluster,
   async () => {
     const { host, port } = cluster.member('n1').server
@@ -74,6 +80,16 @@ story(
     // Under a further scope, the agent finds none of its keys.
     await restartWithSlot('emptied')
     assert.ok(await hasSlot(copy))
+
+    await copy.stop(LIMIT_MS)
+    const made = await cluster.addMember('n3')
+    made.config['scope'] = 'made'
+    const standby = { host, port, create_replica_methods: ['files'] }
+    Object.assign((made.config['bootstrap'] as { dcs: object }).dcs, { standby_cluster: standby })
+    const files = { command: `cp -aT ${copy.dataDir} ${made.dataDir}`, no_params: true }
+    Object.assign(made.config['postgresql'] as object, { files })
+    await made.start()
+    await until('the copied slot is dropped', LIMIT_MS, () => made.logSince().includes("Dropping slot 'inherited'"))
   },
   300_000,
 )
