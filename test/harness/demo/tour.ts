@@ -21,13 +21,31 @@ export async function tour(cluster: Cluster): Promise<boolean> {
   const death = await loseTheHost(cluster, writer, old)
   await comeBack(cluster, old)
   const kept = await accountAfterLoss(writer, death)
-  const moved = await switchover(cluster)
   chapter('At 3 a.m. you were asleep: what has happened, and why?')
   command('matriarchctl why')
   quote((await ctl(cluster, ['why'])).stdout)
-  chapter('That is it')
+  const moved = await switchover(cluster)
+  chapter('The result')
   say(memberTable(await settledRows(cluster)))
-  return kept && moved
+  for (const { isFine, text } of [kept, moved]) (isFine ? good : bad)(text)
+  if (!kept.isFine || !moved.isFine) return false
+  chapter('Next')
+  say('  ./demo                 keeps such a cluster running, so that you can connect to it and break it')
+  say('  docs/quick-start.md    sets one up on your own hosts')
+  return true
+}
+
+/** One line of the result at the end of the tour. */
+interface Result {
+  readonly isFine: boolean
+  readonly text: string
+}
+
+type Account = Findings & { readonly lost: number }
+
+function costText(outageMs: number, { lost, acknowledged, twoWriters }: Account): string {
+  const split = twoWriters.length > 0 ? '; two servers took writes at the same time' : ''
+  return `writes stopped for ${seconds(outageMs)}, and ${lost} of ${acknowledged} acknowledged rows were lost${split}`
 }
 
 interface Death {
@@ -97,27 +115,28 @@ async function comeBack(cluster: Cluster, old: Member): Promise<void> {
   say(memberTable(await settledRows(cluster)))
 }
 
-async function accountAfterLoss(writer: DrillClients, death: Death): Promise<boolean> {
+async function accountAfterLoss(writer: DrillClients, death: Death): Promise<Result> {
   chapter('Every acknowledged row is looked up')
   const found = await writer.findings(death.at)
   tellAccount(found)
-  if (found.twoWriters.length > 0) return false
-  if (found.lost === 0) return true
+  const text = `Failover: ${costText(writer.outageMs(death.at), found)}`
+  if (found.twoWriters.length > 0) return { isFine: false, text }
+  if (found.lost === 0) return { isFine: true, text }
   const oldest = Math.max(...found.losses.map(({ fromMs }) => death.at - fromMs))
   const tail = writer.commits.filter(({ target }) => target === death.node).slice(-found.lost)
   const lost = found.losses.flatMap(({ rows }) => rows)
   if (oldest > death.windowMs || !lost.every((row) => tail.some(({ seq }) => seq === row))) {
     bad('rows are missing that had been replicated: this is a bug')
-    return false
+    return { isFine: false, text }
   }
   say(
     `  The ${found.lost} rows were the last that ${death.node} acknowledged, within ${Math.max(1, Math.round(oldest))} ms of its death, and had not`,
   )
   say('  left it. That is what asynchronous replication means: a primary does not wait for its standbys.')
-  return true
+  return { isFine: true, text: `${text}, as asynchronous replication allows` }
 }
 
-async function switchover(cluster: Cluster): Promise<boolean> {
+async function switchover(cluster: Cluster): Promise<Result> {
   const from = await cluster.healthy(LIMIT_MS)
   const to = cluster.members.find((member) => member !== from) ?? from
   chapter(`A switchover, as for maintenance: from ${from.name} to ${to.name}, with the client writing`)
@@ -129,9 +148,8 @@ async function switchover(cluster: Cluster): Promise<boolean> {
   const result = await ctl(cluster, words)
   quote(`${result.stdout}${result.stderr}`)
   if (result.code !== 0) {
-    bad(`the command ended with code ${result.code}`)
     await writer.stop()
-    return false
+    return { isFine: false, text: `Switchover: the command ended with code ${result.code}` }
   }
   await until(`${to.name} takes writes`, LIMIT_MS, () =>
     writer.commits.find((row) => row.sentAt > at && row.target === to.name),
@@ -142,10 +160,11 @@ async function switchover(cluster: Cluster): Promise<boolean> {
   good(`writes stopped for ${seconds(writer.outageMs(at))}`)
   const found = await writer.findings(at)
   tellAccount(found)
-  return found.lost === 0 && found.twoWriters.length === 0
+  const isFine = found.lost === 0 && found.twoWriters.length === 0
+  return { isFine, text: `Switchover: ${costText(writer.outageMs(at), found)}` }
 }
 
-function tellAccount({ acknowledged, lost, unknown, twoWriters }: Findings & { readonly lost: number }): void {
+function tellAccount({ acknowledged, lost, unknown, twoWriters }: Account): void {
   const tell = lost === 0 ? good : bad
   const more = unknown.present ? ` (and ${unknown.present} more whose answer never arrived)` : ''
   tell(`${acknowledged} rows acknowledged, ${acknowledged - lost} found${more}, ${lost} lost`)
