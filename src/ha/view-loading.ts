@@ -2,6 +2,7 @@ import { type ClusterView, isLocked, leaderMember, lockOwner, memberNamed } from
 import { memberAddress } from '../cluster/reports/member-rows.ts'
 import { adjustedTiming, clusterSettings, type Timing } from '../cluster/settings/settings.ts'
 import type { JsonObject } from '../cluster/text/json.ts'
+import { LONG_AGO } from '../cluster/time.ts'
 import type { PeerStatus } from '../ports/peers.ts'
 import { hasGap, NO_TRUST, trustAfterAnswers, trustAfterFailedRead, trustAfterRead } from './leadership/dcs-trust.ts'
 import { restartRaceWaits } from './leadership/free-lock.ts'
@@ -82,7 +83,8 @@ export async function loadView(ha: StoreReader, signal: AbortSignal): Promise<Cl
     owner,
     trust: trustAfterRead(before.trust, read, clock.now(), memory.settings.ttlMs, name),
   })
-  if (hasGap(before.trust, clock.now(), memory.settings.ttlMs)) restartRaceWaits(memory)
+  if (hasGap(before.trust, clock.now(), memory.settings.ttlMs))
+    restartRaceWaits(memory, before.lockedView ? clock.now() : LONG_AGO)
   if (owner !== name) forgetLease(memory)
   if (before.owner !== undefined && owner !== before.owner)
     saw(ha, 'leader', {

@@ -140,6 +140,8 @@ export function dcsObstacle(members: readonly SeenMember[], member: string): str
   const reporters = (code: ProblemCode): readonly string[] =>
     members.filter(({ report }) => report?.problems.some((one) => one.code === code)).map(({ name }) => name)
   if (reporters('dcs_write_fails').length > 0) return 'needs a DCS that accepts writes'
+  const wait = members.find(({ name }) => name === member)?.report?.wait
+  if (wait?.name === 'living primary') return 'waits for the old primary to stop'
   return reporters('dcs_outdated').includes(member) ? 'has found the DCS outdated' : null
 }
 

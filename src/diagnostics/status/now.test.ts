@@ -1135,3 +1135,12 @@ test('a diverged member is shown without a lag, and the forecast says that its t
   assert.equal(row && takeoverCell(row), 'yes, but has diverged, and lacks all commits since then')
   assert.match(state.ifLeaderIsLost ?? '', /all commits since n2 diverged from the leader are lost/)
 })
+
+test('status shows what a failover waits for, and what follows', () => {
+  const wait = { name: 'votes', because: 'n3 has not voted', left_ms: 12_000, outlook: 'it releases the lock' }
+  const n1 = leader({ role: 'replica', xlog: { received_location: 1000, replayed_location: 1000 } }, { wait })
+  assert.equal(
+    stateOf(factsOf({ members: { n1 } })).verdict.sentence,
+    'n1 has the lock and is not promoted yet. It waits: n3 has not voted. If that lasts another 12 s, it releases the lock.',
+  )
+})

@@ -1,5 +1,5 @@
 import { type Wait, waitLimitMs } from '../../cluster/reports/waits.ts'
-import { elapsedMs, type Instant } from '../../cluster/time.ts'
+import { elapsedMs, type Instant, LONG_AGO } from '../../cluster/time.ts'
 import type { PeerAddress, PeerStatus } from '../../ports/peers.ts'
 import type { Memory } from '../memory.ts'
 import type { FreeLock, Suspect, Win } from '../state/free-lock.ts'
@@ -7,10 +7,11 @@ import type { Cycle } from '../world.ts'
 import { primaryAmong } from './facts.ts'
 
 const NO_WAITS = { since: null, gaveWayAt: null, startSeenAt: null, aheadSeenAt: null, outdatedSeenAt: null } as const
-const NOBODY_LEADS = { ...NO_WAITS, wasCutOff: false, suspect: null, catchUpFrom: null } as const
+const NOBODY_LEADS = { ...NO_WAITS, suspect: null, catchUpFrom: null } as const
 
 export const NO_FREE_LOCK: FreeLock = {
   ...NOBODY_LEADS,
+  returnedAt: LONG_AGO,
   win: null,
   raced: [],
   isOldPrimaryEnded: false,
@@ -32,8 +33,8 @@ export function forgetFreeLock(memory: Known): void {
 }
 
 /** Restarts the waits of an election after a long gap in the reads of the DCS, in which another member may have won and lost the lock unseen. */
-export function restartRaceWaits(memory: Known): void {
-  change(memory, { ...NO_WAITS, wasCutOff: true })
+export function restartRaceWaits(memory: Known, returnedAt: Instant): void {
+  change(memory, { ...NO_WAITS, returnedAt })
 }
 
 /** @returns since when the lock has been free */

@@ -1,6 +1,7 @@
 import { isStarting } from '../../cluster/instance.ts'
 import { isVoter } from '../../cluster/keys/sync-state.ts'
 import { failsafeMembers, isLocked } from '../../cluster/keys/view.ts'
+import { elapsedMs } from '../../cluster/time.ts'
 import type { PeerAddress, PeerStatus } from '../../ports/peers.ts'
 import { isPrimary, observation, type ServerScope } from '../local-server.ts'
 import { doubtText } from '../recovery/wal-doubt.ts'
@@ -72,7 +73,7 @@ export async function gatherRaceFacts(c: ElectionSources, own: OwnFacts): Promis
 
 async function askAll(c: ElectionSources, own: OwnFacts): Promise<RaceFacts> {
   const position = await ownPosition(c)
-  const { primarySeen, startSeenAt, gaveWayAt, wasCutOff } = c.memory.freeLock
+  const { primarySeen, startSeenAt, gaveWayAt, returnedAt } = c.memory.freeLock
   const revokedLeader = c.fastFailover?.revokedLeader() ?? null
   const before: RaceFacts = {
     ...own,
@@ -95,6 +96,8 @@ async function askAll(c: ElectionSources, own: OwnFacts): Promise<RaceFacts> {
   const { doubt } = c.memory.wal
   const facts = { ...before, trust: c.memory.store.trust, now, unattended, answers, doubt: doubt && doubtText(doubt) }
   const found = { isStandbyAhead: standbyToCatchUpFrom(facts) !== null, isDcsOutdated: whyOutdated(facts) !== null }
+  // The first read after a return may come from a cache that still shows the old lock.
+  const wasCutOff = elapsedMs(returnedAt, own.freeSince) < own.settings.retryTimeoutMs
   const isFirstVacancy = own.isFirstVacancy || (wasCutOff && missesStandby(facts))
   return { ...facts, isFirstVacancy, ...noteRace(c.memory, answers, found, now) }
 }

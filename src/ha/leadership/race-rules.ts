@@ -50,7 +50,7 @@ export const primaryWithoutAgent: Rule<Pick<RaceFacts, 'unattended' | 'settings'
     if (role === 'primary') {
       const text = `Primary (${name}) is still alive without an agent: ${SIGNS[sign]}. Start its agent, or stop it`
       const because = `${name} still is a primary without an agent, ${SIGNS[sign]}; start its agent, or stop it`
-      return waitWithoutEnd('living primary', because, warning(text))
+      return polling(now, waitWithoutEnd('living primary', because, warning(text)))
     }
     // The DBA has resumed the cluster while a restore by hand still runs on the last leader. If that member's agent runs, it makes the server a
     // standby of the winner.

@@ -8,7 +8,6 @@ import type { Observation } from '../../ports/postgres-sql.ts'
 import { isReceiving, observation, streamsFrom } from '../local-server.ts'
 import type { Suspect } from '../state/free-lock.ts'
 import { serverAt } from '../upstream.ts'
-import { insideCycleMs } from '../waiting.ts'
 import type { Cycle } from '../world.ts'
 import { FORMER_LEADER_MS } from './ask-members.ts'
 import type { UnattendedServer } from './facts.ts'
@@ -53,17 +52,17 @@ export async function unattendedServer(
   )
   const found = asked.find((one) => one.role === 'primary') ?? asked.find((one) => mayWrite(one.role)) ?? asked[0]
   if (!found) return null
-  const { suspect, role } = found
+  const { suspect } = found
   const { name, sign, leaseUntil } = suspect
   // A server that refuses the login of this check, or is too busy for it, shows in other ways that it runs.
-  const isUnsure = role === 'unknown' && !c.settings.standbyCluster && (await handedOver) !== name
+  const isUnsure = found.role === 'unknown' && !c.settings.standbyCluster && (await handedOver) !== name
+  const role = isUnsure && (await found.replies) ? 'primary' : found.role
   const hasSentWal = isUnsure && isSender(suspect, seen) && isReceiving(c.memory, seen)
   // At the first look, that WAL may be from before the lease guard stopped the server.
   const sendsWal = hasSentWal && (sign !== 'lease-may-run' || suspect === c.memory.freeLock.suspect)
-  const isAlive = sendsWal || (isUnsure && (await found.replies))
   const now = c.clock.now()
-  const heardAt = role === 'unknown' && !isAlive ? suspect.heardAt : now
-  const isPrimary = suspect.isPrimary || role === 'primary' || isAlive
+  const heardAt = role === 'unknown' && !sendsWal ? suspect.heardAt : now
+  const isPrimary = suspect.isPrimary || role === 'primary' || sendsWal
   noteSuspect(c.memory, mayWrite(role) ? { ...suspect, isPrimary, hasSentWal, heardAt } : null)
   const isSlow = role === 'unknown' && (isPrimary || isReceiving(c.memory, seen))
   const times = { silentMs: elapsedMs(heardAt, now), suspectedMs: elapsedMs(suspect.since, now) }
@@ -109,7 +108,7 @@ function roleOf(
   const isRevoked = server.kind === 'member' && server.member.name === c.fastFailover?.revokedLeader()
   if (isRevoked) return Promise.resolve('not-running')
   const limitMs =
-    sign === 'left-in-pause' || isPrimary ? Math.max(FORMER_LEADER_MS, insideCycleMs(c, PATIENT_MS)) : FORMER_LEADER_MS
+    sign === 'left-in-pause' || isPrimary ? Math.min(PATIENT_MS, c.settings.retryTimeoutMs) : FORMER_LEADER_MS
   const question = sign === 'left-in-pause' ? 'roleAfterPause' : 'roleOf'
   return withBudget(c.clock, limitMs, c.signal, (budget) => c.recovery[question](server, budget.signal))
 }

@@ -62,6 +62,9 @@ test('a standby that was cut off from the DCS waits for a silent standby, but no
   }
   assert.equal(await takesLockAt(await afterPartition()), 20)
   assert.equal(await takesLockAt((await afterPartition()).peer('c')), 0)
+  const withStaleRead = (await afterPartition()).leader('b')
+  await withStaleRead.cycle()
+  assert.equal(await takesLockAt(withStaleRead.leader(null)), 20)
 })
 
 test('a member with a higher priority that never takes the lock is waited for only ttl + retry_timeout', async () => {

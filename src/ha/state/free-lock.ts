@@ -7,8 +7,8 @@ import type { SignOfPrimary } from '../leadership/facts.ts'
 export interface FreeLock {
   /** When this member first saw that the lock was free. */
   readonly since: Instant | null
-  /** This member was cut off from the DCS for `ttl` or longer, and has seen no leader since. */
-  readonly wasCutOff: boolean
+  /** When this member last reached the DCS again after `ttl` or longer without it. */
+  readonly returnedAt: Instant
   /** When this member first left the lock to a better member, or to the candidate of a request. */
   readonly gaveWayAt: Instant | null
   /** Since when another member has been about to start its server; `null`: none is. */
