@@ -62,7 +62,7 @@ test('a standby that was cut off from the DCS waits for a silent standby, but no
   }
   assert.equal(await takesLockAt(await afterPartition()), 20)
   assert.equal(await takesLockAt((await afterPartition()).peer('c')), 0)
-  const withStaleRead = (await afterPartition()).leader('b')
+  const withStaleRead = (await afterPartition()).member('b').member('c').leader('b')
   await withStaleRead.cycle()
   assert.equal(await takesLockAt(withStaleRead.leader(null)), 20)
 })
