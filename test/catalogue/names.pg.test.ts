@@ -29,7 +29,6 @@ const COMPARED = comparedNames('src')
 const ONLY_IN: Partial<Record<KindName, Readonly<Record<string, readonly [first: number, last?: number]>>>> = {
   'wait event': {
     ArchiveCleanupCommand: [15],
-    ArchiveCommand: [15],
     BufferPin: [12, 18],
     BufferCleanup: [19],
     ProcSignalBarrier: [13],
@@ -40,7 +39,7 @@ const ONLY_IN: Partial<Record<KindName, Readonly<Record<string, readonly [first:
     SyncRepLock: [12, 12],
     walwritelock: [12, 12],
   },
-  'backend type': { archiver: [14], 'io worker': [18], slotsync: [17] },
+  'backend type': { 'io worker': [18], slotsync: [17] },
   'session state': { starting: [18] },
   'slot WAL status': { reserved: [13], lost: [13] },
   setting: {

@@ -16,13 +16,13 @@ import type { WatchedServer } from '../processes/watched-server.ts'
 const GRACE_MS = 3000
 
 /** The archiver and the checkpointer, if they are at work while the startup process waits for a barrier. */
-export const BARRIER_HOLDERS = `SELECT a.pid, a.backend_type, a.wait_event, CASE
+export const BARRIER_HOLDERS = `SELECT a.pid, a.backend_type, COALESCE(a.wait_event, 'none') AS event, CASE
     WHEN a.wait_event = 'ArchiveCommand' THEN 'archive_command'
     WHEN a.wait_event = 'ArchiveCleanupCommand' THEN 'archive_cleanup_command'
   END AS setting
 FROM pg_catalog.pg_stat_activity s, pg_catalog.pg_stat_activity a
 WHERE s.backend_type = 'startup' AND s.wait_event = 'ProcSignalBarrier'
-  AND a.backend_type IN ('archiver', 'checkpointer') AND COALESCE(a.wait_event_type, '') NOT IN ('Activity', 'Timeout')`
+  AND a.backend_type ~ '^(archiver|checkpointer)' AND COALESCE(a.wait_event_type, '') NOT IN ('Activity', 'Timeout')`
 
 export class BarrierHolders {
   /** Since when each command, or each process without a command, has been seen in the way; `null`: it has been dealt with. */
@@ -39,7 +39,6 @@ export class BarrierHolders {
     for (const row of rows) {
       const holder = processStat(Number(row['pid']))
       if (!holder || holder.parent !== server.current()?.pid) continue
-      const wait = typeof row['wait_event'] === 'string' ? row['wait_event'] : 'none'
       const setting = typeof row['setting'] === 'string' ? row['setting'] : null
       const [command] = setting ? childrenOfOne(holder.pid) : []
       const key = identityText(command ?? holder)
@@ -52,7 +51,7 @@ export class BarrierHolders {
         ? `Killed its ${setting} (pid ${command.pid}), which PostgreSQL will run again`
         : 'The agent cannot interrupt it'
       log.warning(
-        `Recovery waits for the ${String(row['backend_type'])} (pid ${holder.pid}, wait event ${wait}). ${outcome}`,
+        `Recovery waits for the ${String(row['backend_type'])} (pid ${holder.pid}, wait event ${String(row['event'])}). ${outcome}`,
       )
     }
   }
