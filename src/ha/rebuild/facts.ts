@@ -70,7 +70,7 @@ export async function proveData(
   if (verdict === 'replaceable' && found.because === 'same-timeline' && isWithin) return 'replaceable'
   if (found.needed) return 'unproven'
   if (blocksStart) return 'inconsistent'
-  return c.postgres.isAlive() && theirs.timeline > local.timeline + 1 ? 'superseded' : 'unproven'
+  return c.postgres.isAlive() && theirs.timeline > local.timeline ? 'superseded' : 'unproven'
 }
 
 export function rebuildFacts(c: FactScope, { end }: WalSearchRequest, wal: RemovedWal, data: Proof): RebuildFacts {

@@ -81,7 +81,6 @@ const REFUSED: readonly (readonly [string, (s: Scene) => unknown, RegExp])[] = [
   ],
   ['it has more WAL than the leader', (s) => (s.server.rewindSource = leader(500)), /more WAL than the leader/],
   ['it has diverged from the leader', (s) => (s.server.rewindSource = leader(5000, 900)), NO_PROOF],
-  ['it is on an older timeline than the leader', (s) => (s.server.rewindSource = leader(5000, 2000)), NO_PROOF],
   ['the leader does not answer', (s) => (s.server.rewindSource = { kind: 'unreachable', reason: 'no' }), NO_PROOF],
   [
     'the leader has another system identifier',
@@ -304,6 +303,13 @@ test('a replica that missed two promotions stays as it is if it has diverged, in
     assert.match(await run(s, 12), told)
     assert.deepEqual(changes(s), [], String(told))
   }
+})
+
+test('a replica that missed one promotion and lacks WAL is rebuilt too, and its old data are kept', async () => {
+  const s = stuck()
+  s.server.rewindSource = leader(5000, 2000)
+  await run(s, 8)
+  assert.deepEqual(changes(s), KEPT)
 })
 
 test('data without proof get no new copy unless they can be kept for good', async () => {

@@ -9,7 +9,7 @@ import type { DataVerdict } from '../recovery/data-verdict.ts'
  * Whether a new copy may replace the local data. `replaceable`: the leader has all the local WAL, on the same timeline. In two more cases that is
  * neither proven nor disproven, and the data may be replaced only if they are set aside and kept:
  * - `inconsistent`: the local data can never be opened or promoted.
- * - `superseded`: the leader is at least two timelines ahead, and its history left the local timeline only after the local position.
+ * - `superseded`: the leader is on a later timeline, and its history left the local timeline only after the local position.
  */
 export type Proof = DataVerdict | 'inconsistent' | 'superseded'
 
