@@ -26,6 +26,27 @@ export type WaitRow = { readonly stage: 'election' | 'admission' | 'promotion'; 
 )
 
 export const WAITS = {
+  'silent partner': {
+    stage: 'election',
+    waitsFor: 'the servers of `partner_site`, after this agent has started, was cut off from the DCS or was paused',
+    since: 'it asked them',
+    limit: [5000],
+    afterwards: 'the partner counts as absent',
+  },
+  'slow partner': {
+    stage: 'election',
+    waitsFor:
+      'a server of `partner_site` that then accepts connections without answering, has fallen silent after an error, or sends errors while another shows no promotion',
+    since: 'that was first seen',
+    limit: [60_000],
+    afterwards: 'the site opens with a warning',
+  },
+  'promoted partner': {
+    stage: 'election',
+    waitsFor:
+      'a rejoin, if `partner_site` was promoted; or an answer that rules this out, if it sends only errors or has a suspect timeline',
+    endlessBecause: 'both sites could take writes',
+  },
   'race backoff': {
     stage: 'election',
     waitsFor: 'WAL from a primary that may only have lost the DCS, if `primary_race_backoff` is set',

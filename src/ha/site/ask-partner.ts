@@ -1,9 +1,9 @@
 /** Asks the servers of the partner site whether it was promoted while this member's site was down. */
 import { type ServerAddress, upgradeSystems } from '../../cluster/partner-site.ts'
+import { WAITS } from '../../cluster/reports/waits.ts'
 import { localTimeMs } from '../../cluster/text/timestamp.ts'
 import { controlTimeline } from '../../cluster/wal/timeline.ts'
 import { withBudget } from '../../ports/clock.ts'
-import { SOURCE_ANSWER_MS } from '../recovery/examine.ts'
 import type { Finding } from '../state/partner.ts'
 import { serverAt } from '../upstream.ts'
 import type { Cycle } from '../world.ts'
@@ -14,11 +14,13 @@ export type PartnerScope = Pick<
   'view' | 'settings' | 'clock' | 'signal' | 'log' | 'dataDirectory' | 'recovery' | 'probes'
 >
 
+export const [PARTNER_ANSWER_MS] = WAITS['silent partner'].limit
+
 export const addressOf = ({ host, port }: ServerAddress): string => `${host}:${port}`
 
 /** Asks all servers at once, so that a dead host does not use up the time. The first answer that proves a promotion ends the wait for the others. */
 export function askPartner(c: PartnerScope, servers: readonly ServerAddress[]): Promise<readonly Finding[]> {
-  return withBudget(c.clock, SOURCE_ANSWER_MS, c.signal, ({ signal }) => {
+  return withBudget(c.clock, PARTNER_ANSWER_MS, c.signal, ({ signal }) => {
     const own = ownSite(c, signal)
     const questions = servers.map((server) => askServer(c, server, own, signal))
     const all = Promise.all(questions)

@@ -7,10 +7,9 @@ import { aborted, withBudget } from '../../ports/clock.ts'
 import type { PeerStatus } from '../../ports/peers.ts'
 import { type Asker, askMembersUntil } from '../leadership/ask-members.ts'
 import type { Memory } from '../memory.ts'
-import { SOURCE_ANSWER_MS } from '../recovery/examine.ts'
 import type { Finding, Inquiry, Partner } from '../state/partner.ts'
 import type { Cycle } from '../world.ts'
-import { addressOf, askPartner, type PartnerScope } from './ask-partner.ts'
+import { addressOf, askPartner, PARTNER_ANSWER_MS, type PartnerScope } from './ask-partner.ts'
 import { latestOf } from './partner-finding.ts'
 import { isAwaited, isCleared, judgeReturn, proofAmong, type ReturnVerdict } from './partner-verdict.ts'
 
@@ -37,7 +36,7 @@ type Scope = PartnerScope & Asker & Pick<Cycle, 'name' | 'memory' | 'postgres' |
 /** An ordinary failover ends within this time after the last cycle that has seen the primary with the lock. */
 const ordinaryFailoverMs = ({ ttlMs, loopWaitMs }: Scope['settings']): number => ttlMs + loopWaitMs
 /** An answer counts until the next cycle has asked again, and a silent partner has used up its time. */
-const clearanceMs = ({ loopWaitMs }: Scope['settings']): number => loopWaitMs + 2 * SOURCE_ANSWER_MS
+const clearanceMs = ({ loopWaitMs }: Scope['settings']): number => loopWaitMs + 2 * PARTNER_ANSWER_MS
 
 /** Why a member must neither start nor lead. */
 export type Closure = Extract<ReturnVerdict, { readonly reason: string }>

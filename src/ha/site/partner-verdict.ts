@@ -9,12 +9,13 @@
  * - A member waits for the partner's answer only if it has not been watching, as after its own start or an outage of the DCS.
  * - A partner that cannot be reached is no reason to close this site. A partner whose PostgreSQL sends any error counts as reached.
  */
+import { WAITS } from '../../cluster/reports/waits.ts'
 import { elapsedMs, type Instant, later } from '../../cluster/time.ts'
 import type { Finding, Inquiry, Partner } from '../state/partner.ts'
 import { isAnswer } from './partner-finding.ts'
 
 /** A slow partner is awaited for this long, because logins are slow while hosts boot. The limit keeps a hung partner from causing an outage. */
-const SLOW_PARTNER_MS = 60_000
+const [SLOW_PARTNER_MS] = WAITS['slow partner'].limit
 
 export interface ReturnFacts extends Pick<Partner, 'inServiceUntil' | 'clearedUntil' | 'inquiry'> {
   readonly hasPartner: boolean

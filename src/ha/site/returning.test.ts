@@ -566,3 +566,9 @@ test('partner_site.keep_open opens a site that is closed or held', async () => {
     assert.deepEqual([await isClosed(s), codes(s)], [false, []])
   }
 })
+
+test('the wait for a slow partner is noted for status, with its end', async () => {
+  const s = refusedBy(SILENT)
+  await s.cycle()
+  assert.deepEqual([s.ha.memory.wait?.name, s.ha.memory.wait?.until], ['slow partner', s.nowMs + 60_000])
+})

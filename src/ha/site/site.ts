@@ -1,5 +1,6 @@
 /** The two situations in which a member starts no PostgreSQL because of the partner site, closed and rejoining, and what a cycle does in each. */
 import { standDown } from '../bootstrap/directory.ts'
+import { noteWait } from '../current-wait.ts'
 import { isPrimary } from '../local-server.ts'
 import { type CycleResult, result } from '../messages.ts'
 import { type Cycle, holdsLock } from '../world.ts'
@@ -36,7 +37,10 @@ async function keepDown(c: Cycle, { isEmpty = false, closure }: SiteDetails): Pr
 }
 
 export async function stayClosed(c: Cycle, facts: SiteDetails): Promise<CycleResult> {
-  return (await keepDown(c, facts)) ? result('site-closed', facts.closure?.reason ?? '') : result('stop-failed')
+  const { closure } = facts
+  // A site that is closed or held reports that as a problem, with its own advice.
+  if (closure?.kind === 'slow') noteWait(c, { name: 'slow partner', until: closure.until, because: closure.reason })
+  return (await keepDown(c, facts)) ? result('site-closed', closure?.reason ?? '') : result('stop-failed')
 }
 
 export async function rejoinPartner(c: Cycle, facts: SiteDetails): Promise<CycleResult> {
