@@ -8,7 +8,11 @@ const RECENT_MINUTES = 5
 /** The primary runs with the default timeout for this long before it changes to a shorter one. */
 const TRIAL_MS = 5000
 
-/** What the primary has measured of its host and network, and whether that allows a short timeout. */
+/**
+ * What the primary has measured of its host and network, and whether that allows a short timeout.
+ * A short timeout needs that no recent silence exceeded half of it, that every voter answers in time, and that the lease guard acts within its
+ * share. Packet loss or a busy host can rule it out later, and the primary then returns to the default.
+ */
 export class Evidence {
   #intervalMs = 0
   #since: Instant = LONG_AGO

@@ -26,7 +26,11 @@ import {
 /** What shows whether the DCS is older than the members' data, as after a restore from a snapshot. */
 export type AgeFacts = Pick<RaceFacts, 'view' | 'settings' | 'name' | 'trust' | 'position' | 'answers'>
 
-/** @returns the evidence that the DCS is older than the data; `null`: there is none */
+/**
+ * The DCS is outdated if this agent has seen newer keys, or a member on a timeline that the DCS has not recorded. Timelines count only if the DCS
+ * has `last_leader`. A timeline that a PITR began on the last leader, after a recorded clean shutdown, is no evidence for that member.
+ * @returns the evidence that the DCS is older than the data; `null`: there is none
+ */
 export function whyOutdated(facts: AgeFacts): string | null {
   const { view, settings, name, trust, position, answers } = facts
   if (trust.isConfirmed || settings.standbyCluster) return null

@@ -98,7 +98,10 @@ export function judgeRebuild(facts: RebuildFacts): RebuildVerdict {
 const FIRST_PAUSE_MS = 600_000
 const PAUSE_MAX_MS = 86_400_000
 
-/** Each rebuild reads the whole source. Until the replica streams, each one doubles the pause before the next. */
+/**
+ * Each rebuild reads the whole source. Until the replica streams, each one doubles the pause before the next.
+ * After a rebuild that kept the old data, no second one of that kind follows until it streams, because kept data would fill the disk.
+ */
 export function afterRebuild(before: Backoff | null, reason: string, keptData: boolean, now: Instant): Backoff {
   const pauseMs = before ? Math.min(2 * before.pauseMs, PAUSE_MAX_MS) : FIRST_PAUSE_MS
   const hasKeptData = keptData || before?.hasKeptData === true

@@ -38,6 +38,11 @@ export async function awaitManualRecovery(
  * A recovery by hand on another member opens for writes when it ends, whichever member has the lock. That member's agent prevents this as
  * soon as it sees the new leader, and then withdraws its problem `manual_recovery`. The wait for that is short, because the agent may be
  * dead, and then nothing would end the wait.
+ * If that agent is dead or hangs, the restored server can open beside the new leader, unless the election has waited for it. It does not wait if:
+ * - the restore is not on the last leader, and so cannot be told from a scratch copy;
+ * - the server has answered no query for `ttl`, as before it is consistent, without hot standby or with an old password;
+ * - the rewind user may not execute pg_stat_file, or that agent still answered during the election;
+ * - the DBA starts the restore or resumes its replay after the election, or overrules the wait, or the winner runs Patroni.
  */
 export async function awaitRestoresEnded(
   c: StoreReader & Pick<Cycle, 'view' | 'settings' | 'signal' | 'log'>,

@@ -28,7 +28,10 @@ export interface WalFiles {
   readonly historyFiles: readonly string[]
 }
 
-/** How many bytes of WAL may be saved, and what sets that limit. */
+/**
+ * How many bytes of WAL may be saved, and what sets that limit.
+ * The rejoin needs room too, so a save takes at most half of the free space and leaves 256 MB.
+ */
 export function saveLimit(maxBytes: number, freeBytes: number): { readonly bytes: number; readonly reason: string } {
   const spare = Math.max(0, Math.min(freeBytes / 2, freeBytes - RESERVE_BYTES))
   return spare < maxBytes

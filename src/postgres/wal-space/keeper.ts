@@ -224,6 +224,7 @@ export class WalKeeper implements GivenUpSlots {
     })
   }
 
+  /** A roomy disk gets no reserve. It is written once `pg_wal` is a quarter of the free space, or that space is below twice the threshold. */
   #keepReserve({ freeBytes, segmentBytes }: WalDisk, reserved: number): void {
     const bytes = RESERVE_SEGMENTS * segmentBytes
     if (reserved >= bytes || freeBytes < bytes + 3 * segmentBytes) return
