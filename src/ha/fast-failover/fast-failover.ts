@@ -64,12 +64,12 @@ export class FastFailover implements FastFailoverHooks {
     this.#silences = isOn && isLeader(this.#c) ? silenceReport(this.#primary.silences) : null
     if (!isOn) return
     this.#primary.notice()
-    const { state, stateSince } = this.#c.postgres
+    const { role, state, stateSince } = this.#c.postgres
     if (state === 'starting' && stateSince !== this.#stateSince) this.#suspectCrash()
     this.#stateSince = stateSince
     // `status` shows the view that a cycle read at its start, and a member's own writes do not wake its loop. So another cycle is run to show
-    // the new state.
-    if (this.#published.isNew && isLeader(this.#c)) this.#c.wake()
+    // the new state. A standby's state changes with each attempt to promote it, so that cycle would repeat a failed attempt without its backoff.
+    if (this.#published.isNew && isLeader(this.#c) && role !== 'replica') this.#c.wake()
     this.#published.isNew = false
   }
 
