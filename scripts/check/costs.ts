@@ -123,6 +123,7 @@ const COSTS: readonly (readonly [patterns: readonly string[], Partial<Cost>])[] 
       'sim:**mutants',
       'sim:**/claims',
       'sim:**/forecast',
+      'sim:**/needs/**',
       'sim:**/preview',
       'sim:**/short-timeout',
       'interruptions:**',

@@ -1,3 +1,4 @@
+import type { Tags } from '../../../src/cluster/keys/tags.ts'
 import type { JsonObject } from '../../../src/cluster/text/json.ts'
 import { crashHost } from '../faults/processes.ts'
 import type { Host } from '../world/host.ts'
@@ -25,6 +26,9 @@ const EXTRAS = {
   both: { fast_failover: true, failsafe_mode: true },
 }
 
+/** Among equals, the delay of a failing call may be enough to lose the race. With priorities, the others give way to the impaired winner. */
+const PRIORITIES = { a: { failover_priority: 3 }, b: { failover_priority: 2 } }
+
 /** A cluster of three members, and the way in which it loses its primary. */
 export interface Setup {
   /** The name is also the seed. */
@@ -32,6 +36,7 @@ export interface Setup {
   readonly loss: keyof typeof LOSSES
   readonly mode: keyof typeof MODES
   readonly config: JsonObject
+  readonly tags: Readonly<Record<string, Tags>>
   readonly lose: (world: World, primary: Host) => void
 }
 
@@ -44,6 +49,7 @@ export const SETUPS: readonly Setup[] = keysOf(LOSSES).flatMap((loss) =>
       loss,
       mode,
       lose: LOSSES[loss],
+      tags: extra === 'fast' || extra === 'failsafe' ? PRIORITIES : {},
       config: {
         ttl: TTL_MS / 1000,
         loop_wait: LOOP_WAIT_MS / 1000,

@@ -59,10 +59,11 @@ function losePrimary(setup: Setup, script: Script, traceLines = 0): ReturnType<t
     await stage.run(20)
     await script.afterLoss(stage, leader.name)
   }
-  const { name, config } = setup
+  const { name, config, tags } = setup
   const scenario = {
     name,
     config,
+    tags,
     filters: { ports, postgres: withKilledProcesses },
     options: { writeEveryMs: 500 },
     play,

@@ -1,0 +1,3 @@
+import { testTrials } from '../suite.ts'
+
+testTrials('postmaster-.*')
