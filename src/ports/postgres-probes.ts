@@ -28,6 +28,10 @@ export interface ProbeReadings {
   readonly process: 'sleeping' | 'running' | 'stopped' | 'blocked'
   readonly disk: ProbeState
   readonly connection: ProbeState
+  /** When the server last answered a test connection that had already counted as failed. */
+  readonly lateAnswerAt?: Instant
+  /** The postmaster sleeps, but not in its wait for connections: its cgroup is frozen, or it waits for a lock or a full pipe. `null`: unknown. */
+  readonly isHeld?: boolean | null
   /** This is absent if the last login did not fail, or failed for a reason that other checks already detect. */
   readonly login?: LoginFailure
   /** This is set only while the server starts. */

@@ -19,6 +19,8 @@ export const STALL_CAUSES = [
   'replay_stuck',
   'crash_loop',
   'connections_full',
+  /** New connections wait, but the server works, or its successors are as slow. */
+  'connections_slow',
   /** A probe cannot run. This says nothing about PostgreSQL. */
   'probe_unavailable',
 ] as const
@@ -60,7 +62,13 @@ const BLOCK_WRITES: readonly StallCause[] = [
   'wal_stalled',
   'commits_wait',
 ]
-const BLOCK_REPLAY: readonly StallCause[] = ['disk_stalled', 'not_responding', 'login_fails', 'replay_stuck']
+const BLOCK_REPLAY: readonly StallCause[] = [
+  'disk_stalled',
+  'not_responding',
+  'login_fails',
+  'replay_stuck',
+  'connections_slow',
+]
 
 /** The stall that keeps a new client of this primary from committing. */
 export function writeStall({ stalls }: ProgressVerdict): Stall | null {
@@ -69,7 +77,7 @@ export function writeStall({ stalls }: ProgressVerdict): Stall | null {
   )
 }
 
-/** The stall that keeps this standby from serving current data, and from taking over. */
+/** The stall that keeps this standby from serving current data to a new client. */
 export function standbyStall({ stalls }: ProgressVerdict): Stall | null {
   return stalls.find(({ cause }) => BLOCK_REPLAY.includes(cause)) ?? null
 }

@@ -54,6 +54,7 @@ const CAUSES: Readonly<Partial<Record<StatusCode, Causes>>> = {
   no_answer: {
     own: [
       'connections_full',
+      'connections_slow',
       'not_responding',
       'disk_stalled',
       'crash_loop',

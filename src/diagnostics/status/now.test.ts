@@ -481,6 +481,24 @@ describe('the diagnosis of a sick cluster', () => {
     )
   })
 
+  test('a leader with slow connections stays writable, and status says that they are slow', () => {
+    const { verdict, problems } = stateOf(factsOf({ members: { n1: leader(stalled('connections_slow')) } }))
+    assert.deepEqual([verdict.code, problems[0]?.text], ['writable', 'new connections slow for 12 s: the evidence'])
+  })
+
+  test('status advises a search for processes in state T or D only if the agent has seen that state', () => {
+    const advises = (detail: string): boolean => {
+      const n1 = leader({
+        progress: { stalls: [{ cause: 'not_responding', for_ms: 12_000, confirmed: true, detail }] },
+      })
+      return JSON.stringify(stateOf(factsOf({ members: { n1 } })).problems).includes('T is stopped')
+    }
+    assert.deepEqual(['its process is stopped (state T)', 'the other members get no answer either'].map(advises), [
+      true,
+      false,
+    ])
+  })
+
   test('if no standby replies to the leader but nothing confirms that its port is unreachable, the verdict stays writable and only the silence is reported', () => {
     const { verdict, problems } = stateOf(factsOf({ members: { n1: leader(stalled('unreachable', null, false)) } }))
     assert.deepEqual(

@@ -10,7 +10,8 @@ import { type Found, unknownLoss, way } from './ways.ts'
 
 const ADVICE: Readonly<Record<StallCause, string>> = {
   disk_stalled: 'Check its storage and the kernel log (dmesg), and whether a snapshot has frozen the file system.',
-  not_responding: 'Check the state of its PostgreSQL processes: T is stopped (send SIGCONT), D waits for storage.',
+  not_responding:
+    'The cause is unknown. Check the PostgreSQL log, the load of its host, and DNS if log_hostname is on.',
   login_fails:
     'A restart cures lost shared memory: set RemoveIPC=no in logind.conf. For missing or damaged files, check its storage.',
   unreachable: 'Check the firewall and the network in front of its port, and postgresql.connect_address.',
@@ -21,7 +22,15 @@ const ADVICE: Readonly<Record<StallCause, string>> = {
     'Find the crashing query or the OOM kill in the PostgreSQL and kernel logs. Unless the disk is at fault, a failover would move the cause along.',
   connections_full:
     'End idle sessions, use a pooler, or raise max_connections, which needs a restart. A failover does not help: the clients would fill the new primary too.',
+  connections_slow: 'Check DNS if log_hostname is on, the load of its host, and the rate of new connections.',
   probe_unavailable: 'PostgreSQL is not affected, but the agent may miss a stall until the probe runs again.',
+}
+
+/** Members of every release name the state of a frozen postmaster in the stall's evidence. */
+function processAdvice({ detail }: Stall): string | null {
+  return /\(state [TD]\)/.test(detail)
+    ? 'Check the state of its PostgreSQL processes: T is stopped (send SIGCONT), D waits for storage.'
+    : null
 }
 
 export function hasStall({ progress }: MemberReport, ...causes: readonly StallCause[]): boolean {
@@ -52,7 +61,8 @@ export function stallProblems({ report: { progress } }: HeardMember, facts: Clus
   return progress.stalls.map((stall): Found => {
     const { cause, detail } = stall
     const text = detail === '' ? stallWords(stall) : `${stallWords(stall)}: ${detail}`
-    const todo = (cause === 'not_responding' ? suspensionAdvice(facts) : null) ?? ADVICE[cause]
+    const todo =
+      (cause === 'not_responding' ? (suspensionAdvice(facts) ?? processAdvice(stall)) : null) ?? ADVICE[cause]
     const found = {
       code: cause,
       severity: cause === 'probe_unavailable' ? 'warning' : 'error',

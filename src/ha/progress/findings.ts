@@ -1,5 +1,5 @@
 import type { StallCause } from '../../cluster/reports/progress.ts'
-import { elapsedMs, type Instant } from '../../cluster/time.ts'
+import { elapsedMs, type Instant, LONG_AGO } from '../../cluster/time.ts'
 import type { ProbeState } from '../../ports/postgres-probes.ts'
 import { lastedMs, type Sample, type Signals, type Standstill, seenIn } from './signals.ts'
 
@@ -21,6 +21,13 @@ const PROBE_LATE_MS = 1500
 const REPLY_LATE_MS = 12_000
 /** The pause between test writes during a standstill that the disk does not explain. */
 const DISK_PAUSE_MS = { primary: 5000, standby: 30_000 }
+/** Connections count as slow for this long after the last evidence. It is below every stall timeout that applies, which counts from that evidence. */
+const EXCUSED_MS = 14_000
+const EXCUSES = {
+  commits: 'open sessions still commit',
+  'late answer': 'PostgreSQL answers it in the end',
+  shared: 'the members that could take over are slow too',
+} as const
 
 export function isOverdue({ openSince }: ProbeState, now: Instant): boolean {
   return openSince !== null && elapsedMs(openSince, now) >= PROBE_LATE_MS
@@ -50,6 +57,22 @@ export function withPeers(signals: Signals, peersFail: boolean | null, at: Insta
   const { replies } = signals
   if (replies === null || (peersFail === null && replies.peers === 'fail')) return signals
   return { ...signals, replies: peersFail ? { ...replies, peers: 'fail' } : { ...replies, peers: 'reach', since: at } }
+}
+
+/** The sessions of a frozen postmaster may go on committing, but it will take no new one. */
+function isFrozen({ process, isHeld }: Sample): boolean {
+  return process === 'stopped' || process === 'blocked' || isHeld === true
+}
+
+/** Whether this primary should try to connect to its successors, because it has shown no progress of its own lately. */
+export function needsSuccessors({ connectionWait }: Signals, sample: Sample): boolean {
+  if (connectionWait === null || !isOverdue(sample.connection, sample.at) || isFrozen(sample)) return false
+  return connectionWait.excuse === null || lastedMs(connectionWait.excuse, sample.at) >= LONG_STALL_MS
+}
+
+export function withSlowSuccessors(signals: Signals, since: Instant): Signals {
+  const { connectionWait } = signals
+  return { ...signals, connectionWait: connectionWait && { ...connectionWait, excuse: { kind: 'shared', since } } }
 }
 
 /** What is wrong with the server, by the first signs of a stall and the checks that confirm them. */
@@ -100,9 +123,15 @@ function walStall({ flush }: Signals, { at, disk }: Sample): StallSign | null {
   return { cause: 'wal_stalled', since: flush.since, confirmed: false, detail }
 }
 
-function noResponse({ silence }: Signals, { at, connection, process }: Sample, peersFail: boolean): StallSign | null {
+function noResponse({ silence, connectionWait }: Signals, sample: Sample, peersFail: boolean): StallSign | null {
+  const { at, connection, process, lateAnswerAt = LONG_AGO } = sample
   const cause = 'not_responding'
   if (connection.openSince !== null && elapsedMs(connection.openSince, at) >= STALL_MS) {
+    const excuse = isFrozen(sample) ? null : connectionWait?.excuse
+    if (excuse && lastedMs(excuse, at) < EXCUSED_MS) {
+      const detail = `a new connection waits for more than ${STALL_MS / 1000} s; ${EXCUSES[excuse.kind]}`
+      return { cause: 'connections_slow', since: connection.openSince, confirmed: true, detail }
+    }
     const witness = {
       stopped: 'its process is stopped (state T)',
       blocked: 'its process is blocked in the kernel (state D)',
@@ -112,7 +141,8 @@ function noResponse({ silence }: Signals, { at, connection, process }: Sample, p
       running: null,
     }[process]
     const detail = `the postmaster does not answer new connections${witness ? `, and ${witness}` : ''}`
-    return { cause, since: connection.openSince, confirmed: witness !== null, detail }
+    const since = Math.max(connection.openSince, lateAnswerAt, excuse?.since ?? LONG_AGO) as Instant
+    return { cause, since, confirmed: witness !== null, detail }
   }
   if (silence === null || lastedMs(silence, at) < LONG_STALL_MS) return null
   return { cause, since: silence.since, confirmed: false, detail: "PostgreSQL does not answer the agent's queries" }
@@ -120,6 +150,8 @@ function noResponse({ silence }: Signals, { at, connection, process }: Sample, p
 
 function unreachable({ replies }: Signals, sample: Sample, peersFail: boolean): StallSign | null {
   if (replies?.peers !== 'fail' || lastedMs(replies, sample.at) < STALL_MS) return null
+  // A server that is late for its own agent is late for the other members too, whatever the network does.
+  if (isOverdue(sample.connection, sample.at)) return null
   const isIdle = !replies.hasServed && seenIn(sample) !== null
   const clients = isIdle ? 'no client commits' : 'clients may have commits that no standby has'
   const detail = `no standby replies, and the other members cannot connect to its PostgreSQL port; ${clients}`

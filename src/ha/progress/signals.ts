@@ -1,4 +1,4 @@
-import { elapsedMs, type Instant } from '../../cluster/time.ts'
+import { elapsedMs, type Instant, LONG_AGO } from '../../cluster/time.ts'
 import type { Lsn } from '../../cluster/wal/lsn.ts'
 import type { ProbeReadings } from '../../ports/postgres-probes.ts'
 import type { Observation, ObservationOutcome } from '../../ports/postgres-sql.ts'
@@ -37,6 +37,15 @@ export interface Replies {
   readonly hasServed: boolean
 }
 
+/** What the server has done since a test connection began to wait. */
+export interface ConnectionWait {
+  readonly since: Instant
+  readonly sampledAt: Instant
+  readonly clients: Replies['clients']
+  /** The latest evidence that a failover would not help, and when a cycle saw it. */
+  readonly excuse: { readonly kind: 'late answer' | 'commits' | 'shared'; readonly since: Instant } | null
+}
+
 /** First signs of a stall. Any progress clears them. */
 export interface Signals {
   /** A standstill of any kind that a hung disk would explain. */
@@ -48,6 +57,7 @@ export interface Signals {
   readonly silence: Standstill | null
   readonly slotsFull: Standstill | null
   readonly replies: Replies | null
+  readonly connectionWait: ConnectionWait | null
 }
 
 export const NO_SIGNALS: Signals = {
@@ -58,6 +68,7 @@ export const NO_SIGNALS: Signals = {
   silence: null,
   slotsFull: null,
   replies: null,
+  connectionWait: null,
 }
 
 const TOO_MANY_CONNECTIONS = '53300'
@@ -86,6 +97,7 @@ export function nextSignals(before: Signals, sample: Sample): Signals {
     if (!waits) return null
     return last?.mark === String(position) ? last : { mark: String(position), since }
   }
+  const connectionWait = nextConnectionWait(before.connectionWait, sample)
   if (answer?.kind !== 'observed') {
     return {
       ...NO_SIGNALS,
@@ -93,6 +105,7 @@ export function nextSignals(before: Signals, sample: Sample): Signals {
       silence: track(before.silence, answer?.silent === true),
       slotsFull: track(before.slotsFull, answer?.sqlState === TOO_MANY_CONNECTIONS),
       replies: before.replies,
+      connectionWait,
     }
   }
   const seen = answer.observation
@@ -104,6 +117,7 @@ export function nextSignals(before: Signals, sample: Sample): Signals {
     return {
       ...NO_SIGNALS,
       slotsFull,
+      connectionWait,
       io: track(before.io, isDiskInDoubt || sample.leaderLsn > replayedLsn, `${receivedLsn} ${replayedLsn}`),
       replay: track(before.replay, receivedLsn > replayedLsn && !rests, replayedLsn),
     }
@@ -111,6 +125,7 @@ export function nextSignals(before: Signals, sample: Sample): Signals {
   return {
     ...NO_SIGNALS,
     slotsFull,
+    connectionWait,
     io: track(before.io, isDiskInDoubt || needsDisk(seen), seen.primaryLsn),
     flush: track(before.flush, seen.commitsWaitFor === 'disk', seen.primaryLsn),
     syncStandby: track(before.syncStandby, seen.commitsWaitFor === 'standby', confirmedPosition(seen)),
@@ -151,11 +166,31 @@ function confirmedPosition({ walSenders, synchronousStandbyNames, synchronousCom
   return positions.toSorted((a, b) => b - a)[needed - 1] ?? 0
 }
 
+function clientsOf({ activity }: Observation): Replies['clients'] {
+  return activity ? { nextXid: activity.nextXid, mark: activity.clientMark } : null
+}
+
+function nextConnectionWait(before: ConnectionWait | null, sample: Sample): ConnectionWait | null {
+  const { at, connection, lateAnswerAt = LONG_AGO } = sample
+  const since = connection.openSince
+  if (since === null) return null
+  const last = before?.since === since ? before : { sampledAt: since, clients: null, excuse: null }
+  const seen = seenIn(sample)
+  const clients = seen && !seen.inRecovery ? clientsOf(seen) : last.clients
+  // Autovacuum moves only the transaction ID, and a client that reads moves only the mark.
+  const hasCommitted =
+    clients && last.clients && clients.nextXid !== last.clients.nextXid && clients.mark !== last.clients.mark
+  // Sessions also commit under a postmaster that hangs, so commits count only while it is seen to wait for connections.
+  const kind =
+    hasCommitted && sample.isHeld === false ? 'commits' : lateAnswerAt > last.sampledAt ? 'late answer' : null
+  return { since, sampledAt: at, clients, excuse: kind ? { kind, since: at } : last.excuse }
+}
+
 function nextReplies(before: Replies | null, seen: Observation, at: Instant): Replies {
   const remote = seen.walSenders.filter(({ clientAddr }) => clientAddr !== null)
   const marks = remote.map(({ pid, writeLsn, repliedAt }) => `${pid} ${writeLsn} ${repliedAt}`)
   const isOwed = remote.every(({ writeLsn }) => (writeLsn ?? 0) < seen.primaryLsn)
-  const clients = seen.activity ? { nextXid: seen.activity.nextXid, mark: seen.activity.clientMark } : null
+  const clients = clientsOf(seen)
   const now = { marks, isOwed, clients }
   // Before the first reply the agent cannot know what clients have committed without a standby.
   if (before === null || marks.some((mark) => !before.marks.includes(mark)))

@@ -45,6 +45,7 @@ class Primary {
   diskTests = 0
   connection = PASSES
   process: ProbeReadings['process'] = 'sleeping'
+  readings: Partial<ProbeReadings> = {}
   seen: Partial<Observation> = {}
   activity: Partial<ServerActivity> = {}
   loginFault: LoginFailure['fault'] | null = null
@@ -71,6 +72,7 @@ class Primary {
         disk: disk.state,
         connection: connection.state,
         login: this.login,
+        ...this.readings,
       }),
       testLogin: () => {
         const fault = this.loginFault
@@ -252,6 +254,59 @@ for (const [process, leader, seconds] of [
     Object.assign(p, { connection: HANGS, process }).peers.leader = leader
     assert.equal(await p.run(60), seconds)
   })
+
+/** A primary that answers no new connection in time, neither its agent's nor those of the other members. */
+function slow(): Primary {
+  const p = Object.assign(new Primary({ primary_start_timeout: 0 }), { connection: HANGS, readings: { isHeld: false } })
+  p.peers.leader = 'failed'
+  return p
+}
+
+const EXCUSES: Readonly<Record<string, (p: Primary, second: number) => void>> = {
+  'a client commits': (p, second) => (p.activity = { nextXid: `${second}`, clientMark: `${second}` }),
+  'it is idle and answers after 10 s': (p, second) => {
+    if (second % 10 === 0 && p.process === 'sleeping' && !p.readings.isHeld)
+      p.readings = { lateAnswerAt: p.scene.ha.clock.now() }
+  },
+  'its successor is as slow': (p) =>
+    Object.assign(p.scene.ha.probes, { accepts: async () => true, reaches: async () => false }),
+}
+
+for (const [title, each] of Object.entries(EXCUSES)) {
+  test(`a primary with slow connections keeps its role while ${title}, and fails over when that ends`, async () => {
+    const p = slow()
+    assert.equal(await p.run(92, (second) => each(p, second)), null)
+    assert.deepEqual([p.causes, progressVerdict(p.scene.ha).failover], [['connections_slow'], null])
+    p.scene.ha.probes.reaches = async () => true
+    assert.equal(await p.run(60), title.includes('successor') ? 14 : 18)
+  })
+
+  test(`a frozen postmaster or a hung disk fails over after 20 s, even if connections were slow and ${title}`, async () => {
+    const frozen = [{ process: 'stopped' }, { process: 'blocked' }, { readings: { isHeld: true } }]
+    for (const p of [...frozen.map((fault) => Object.assign(slow(), fault)), slow().hangDisk()])
+      assert.equal(await p.run(60, (second) => each(p, second)), 20)
+  })
+}
+
+test('commits do not keep a primary in its role if nothing shows that its postmaster takes connections', async () => {
+  const p = Object.assign(slow(), { readings: { isHeld: null } })
+  assert.equal(await p.run(60, (second) => (p.activity = { nextXid: `${second}`, clientMark: `${second}` })), 20)
+})
+
+test('late answers keep a primary in its role although its agent cannot log in', async () => {
+  const p = slow()
+  p.refusal = { kind: 'unreachable', reason: 'the postmaster does not answer', silent: true }
+  assert.equal(await p.run(60, () => (p.readings = { lateAnswerAt: p.scene.ha.clock.now() })), null)
+  assert.deepEqual(p.causes, ['connections_slow'])
+})
+
+test('neither autovacuum, a reader nor a successor behind a blocked port keeps a primary that answers no connection in its role', async () => {
+  for (const field of ['nextXid', 'clientMark']) {
+    const p = slow()
+    p.scene.ha.probes.reaches = async () => false
+    assert.equal(await p.run(60, (second) => (p.activity = { [field]: `${second}` })), 20)
+  }
+})
 
 for (const [title, each, seconds] of [
   ['nothing commits', () => ({}), 20],

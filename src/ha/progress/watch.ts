@@ -10,10 +10,18 @@ import type { Memory } from '../memory.ts'
 import type { FailoverPlan, Progress } from '../state/progress.ts'
 import { type Cycle, type Ha, saw } from '../world.ts'
 import { crashLoop, NO_CRASHES, seenDown, seenRunning, seenStarting } from './crashes.ts'
-import { findStalls, needsDiskProbe, needsPeers, type StallSign, withPeers } from './findings.ts'
+import {
+  findStalls,
+  needsDiskProbe,
+  needsPeers,
+  needsSuccessors,
+  type StallSign,
+  withPeers,
+  withSlowSuccessors,
+} from './findings.ts'
 import { hasSynchronousCommits, NO_SIGNALS, nextSignals, type Sample, type Standstill, seenIn } from './signals.ts'
 import { nextStalls, type OpenStall } from './stalls.ts'
-import { askWitnesses } from './witness.ts'
+import { areSuccessorsSlow, askWitnesses } from './witness.ts'
 
 export const NO_PROGRESS_SEEN: Progress = {
   sampleDueSince: null,
@@ -147,8 +155,14 @@ export async function watchProgress(
   let signals = nextSignals(memory.progress.signals, sample)
   if (needsDiskProbe(signals, sample)) probes.testDisk()
   let peersFail: boolean | null = null
-  if (isPrimary && view && needsPeers(signals, sample) && isLeader(c)) {
-    const answers = await askWitnesses(c, addressesOf(view.members.filter(({ name }) => name !== c.name)), 'leader')
+  const known = view ?? memory.store.lockedView
+  const others = addressesOf(view?.members.filter(({ name }) => name !== c.name) ?? [])
+  const [answers, isShared] = await Promise.all([
+    isPrimary && view && needsPeers(signals, sample) && isLeader(c) ? askWitnesses(c, others, 'leader') : null,
+    isPrimary && known && needsSuccessors(signals, sample) ? areSuccessorsSlow(c, known) : false,
+  ])
+  if (isShared) signals = withSlowSuccessors(signals, sample.at)
+  if (answers) {
     peersFail = answers.includes('passed') ? false : answers.includes('failed') || null
     signals = withPeers(signals, peersFail, sample.at)
   }

@@ -1,7 +1,8 @@
-import { leaderMember } from '../../cluster/keys/view.ts'
+import { leaderMember, memberNamed } from '../../cluster/keys/view.ts'
 import { elapsedMs, later } from '../../cluster/time.ts'
 import { withBudget } from '../../ports/clock.ts'
 import type { PeerAddress, ProbeAnswer, ProbeQuestion } from '../../ports/peers.ts'
+import { successorsToAsk } from '../leadership/succession.ts'
 import type { Cycle, Ha } from '../world.ts'
 
 const ASK_MS = 2000
@@ -20,6 +21,33 @@ export function askWitnesses(
   return withBudget(c.clock, Math.min(ASK_MS, c.memory.settings.retryTimeoutMs), c.signal, (budget) =>
     Promise.all(members.map((member) => c.peers.probe(member, question, budget))),
   )
+}
+
+/**
+ * Whether no successor answers a new connection in time, although one accepts it. The primary tests that itself, so that it also works with
+ * members that run Patroni or an older release. A port that it cannot reach proves nothing, because its own network may be at fault.
+ */
+export async function areSuccessorsSlow(
+  { name, clock, memory, signal, probes }: Pick<Cycle, 'name' | 'clock' | 'memory' | 'signal' | 'probes'>,
+  view: Cycle['view'],
+): Promise<boolean> {
+  const { settings } = memory
+  const urls = successorsToAsk({ name, view, settings }).map((one) => memberNamed(view, one.name)?.data.connUrl ?? '')
+  const results = await withBudget(clock, Math.min(ASK_MS, settings.retryTimeoutMs), signal, (budget) =>
+    Promise.all(
+      urls
+        .filter((url) => URL.canParse(url))
+        .map(async (url) => {
+          const { hostname, port } = new URL(url)
+          const [accepts, answers] = await Promise.all([
+            probes.accepts(hostname.replace(/^\[|\]$/g, ''), Number(port || 5432), budget.signal),
+            probes.reaches(url, budget),
+          ])
+          return { accepts, answers }
+        }),
+    ),
+  )
+  return results.some(({ accepts }) => accepts) && results.every(({ answers }) => answers === false)
 }
 
 type WitnessScope = Pick<Ha, 'clock' | 'memory' | 'probes' | 'dcs'>

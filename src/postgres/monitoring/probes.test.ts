@@ -7,7 +7,7 @@ import { join } from 'node:path'
 import { after, test } from 'node:test'
 import { systemClock } from '../../system/clock.ts'
 import { Commands } from '../tools/command-runner.ts'
-import { probeDisk, probePostmaster } from './probes.ts'
+import { probeConnection, probeDisk, probePostmaster } from './probes.ts'
 
 const directory = mkdtempSync(join(tmpdir(), 'matriarch-probes-'))
 after(() => rmSync(directory, { recursive: true }))
@@ -33,6 +33,19 @@ test('the disk probe fails on an I/O error or a read-only file system, and count
     const run = async () => ({ code: 1, stdout: '', stderr: `${reason}\n1+0 records in`, failure: null })
     assert.deepEqual(await probeDisk({ run }, directory, NEVER), { kind, reason })
   }
+})
+
+test('a test connection that has failed for lack of time stays open, and its late answer is reported', async (t) => {
+  const server = createServer({ allowHalfOpen: true }).listen(join(directory, '.s.PGSQL.2'))
+  t.after(() => server.close())
+  await once(server, 'listening')
+  const accepted = once(server, 'connection') as Promise<[Socket]>
+  const late = new AbortController()
+  const outcome = await probeConnection(systemClock, { host: directory, port: '2' }, NEVER, () => late.abort())
+  assert.deepEqual([outcome.kind, late.signal.aborted], ['failed', false])
+  const [socket] = await accepted
+  socket.resume().end()
+  await once(late.signal, 'abort', { signal: AbortSignal.timeout(30_000) })
 })
 
 test('the connection probe tells a missing socket, a silent server and one that answers apart', async (t) => {

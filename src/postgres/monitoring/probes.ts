@@ -1,14 +1,16 @@
+import { once } from 'node:events'
 import { Socket } from 'node:net'
 import { join } from 'node:path'
+import { type Instant, LONG_AGO } from '../../cluster/time.ts'
 import { tryArchive } from '../../pg-tools/archive-trial.ts'
-import { type Budget, withBudget } from '../../ports/clock.ts'
+import { type Budget, type Clock, withBudget } from '../../ports/clock.ts'
 import { Probe, type ProbeOutcome, type ProbeReadings, type ServerProbes } from '../../ports/postgres-probes.ts'
 import { configuredValue } from '../configuration/binary-facts.ts'
 import { accepts } from '../connection/accepts.ts'
 import { askReadiness } from '../connection/readiness.ts'
 import type { SqlSessions } from '../connection/sql-sessions.ts'
 import type { Context } from '../context.ts'
-import { processStat, signalProcess, waitsForEvent } from '../processes/process-table.ts'
+import { isHeld, processStat, signalProcess, waitsForEvent } from '../processes/process-table.ts'
 import { startingProcesses } from '../processes/starting-processes.ts'
 import type { WatchedServer } from '../processes/watched-server.ts'
 import type { Commands } from '../tools/command-runner.ts'
@@ -17,10 +19,14 @@ import { IDLE_MS, type Idleness, isHung, nextIdleness } from './hung-recovery.ts
 
 /** The file that the disk probe writes. pg_basebackup leaves out files with this prefix. pg_rewind and WAL-G may copy it, which does no harm. */
 const PROBE_FILE = 'pgsql_tmp.matriarch_probe'
-const CONNECTION_LIMIT_MS = 5000
+/** This is also the time limit of the agent's logins. */
+const CONNECTION_LIMIT_MS = 3000
+/** A lookup that three silent name servers delay ends within this time. */
+const LATE_ANSWER_LIMIT_MS = 60_000
 const SETTING_LIMIT_MS = 30_000
 /** If the postmaster has been silent for this long, the agent does not expect a login to succeed either. */
 const HOPELESS_MS = 2000
+const NO_ANSWER: ProbeOutcome = { kind: 'failed', reason: 'no answer in time' }
 const PROCESS_STATES: Readonly<Record<string, ProbeReadings['process']>> = {
   R: 'running',
   D: 'blocked',
@@ -36,6 +42,7 @@ export class LocalProbes implements ServerProbes {
   readonly #connection: Probe
   readonly #archiveError: ArchiveError
   #idleness: Idleness | null = null
+  #lateAnswerAt: Instant = LONG_AGO
 
   constructor(
     context: Pick<Context, 'clock' | 'config' | 'commands' | 'log'>,
@@ -59,9 +66,9 @@ export class LocalProbes implements ServerProbes {
     this.#connection = new Probe(
       () => clock.now(),
       () =>
-        withBudget(clock, CONNECTION_LIMIT_MS, server.life, ({ signal }) =>
-          probePostmaster(sql.address.superuser, signal),
-        ),
+        probeConnection(clock, sql.address.superuser, server.life, () => {
+          this.#lateAnswerAt = clock.now()
+        }),
     )
   }
 
@@ -81,6 +88,8 @@ export class LocalProbes implements ServerProbes {
       process: PROCESS_STATES[processStat(postmaster.pid)?.state ?? ''] ?? 'sleeping',
       disk: this.#disk.state,
       connection: this.#connection.state,
+      lateAnswerAt: this.#lateAnswerAt,
+      isHeld: this.#connection.state.openSince === null ? null : isHeld(postmaster.pid),
       ...(login ? { login } : {}),
       ...(this.#server.state === 'starting' ? { starting: startingProcesses(postmaster.pid) } : {}),
     }
@@ -157,6 +166,26 @@ export async function probeDisk(
 }
 
 /**
+ * Fails after a short time, so that the next attempt can show a recovery. The connection stays open for longer, because only its late answer
+ * tells a slow server from one that hangs.
+ */
+export function probeConnection(
+  clock: Clock,
+  address: { readonly host: string; readonly port: string },
+  life: AbortSignal,
+  onLateAnswer: () => void,
+): Promise<ProbeOutcome> {
+  return withBudget(clock, CONNECTION_LIMIT_MS, life, ({ signal: late }) => {
+    const answer = withBudget(clock, LATE_ANSWER_LIMIT_MS, life, async ({ signal }) => {
+      const outcome = await probePostmaster(address, signal)
+      if (late.aborted && outcome.kind === 'passed') onLateAnswer()
+      return outcome
+    })
+    return Promise.race([answer, once(late, 'abort').then(() => NO_ANSWER)])
+  })
+}
+
+/**
  * Connects and sends nothing. The postmaster accepts and forks, and the new process closes the connection without an error in the
  * log. This takes no login and no connection slot.
  */
@@ -170,7 +199,7 @@ export function probePostmaster(
       socket.destroy()
       resolve(outcome)
     }
-    signal.addEventListener('abort', () => end({ kind: 'failed', reason: 'no answer in time' }), { once: true })
+    signal.addEventListener('abort', () => end(NO_ANSWER), { once: true })
     socket.on('error', ({ code, message }: NodeJS.ErrnoException) =>
       // EAGAIN: the queue of a Unix socket is full of connections that the postmaster has not accepted.
       end({ kind: code === 'EAGAIN' ? 'failed' : 'unavailable', reason: message }),

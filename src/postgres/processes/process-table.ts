@@ -47,6 +47,12 @@ export function waitsForEvent(pid: number): boolean {
   return read(`${pid}/wchan`)?.includes('poll') === true
 }
 
+/** Whether the process sleeps elsewhere than in poll, epoll or select; `null`: it runs, or the kernel does not tell. */
+export function isHeld(pid: number): boolean | null {
+  const place = read(`${pid}/wchan`)?.trim()
+  return !place || place === '0' ? null : !/poll|select|hrtimeout/.test(place)
+}
+
 export function processIds(): readonly number[] {
   return (attempt(() => readdirSync('/proc')) ?? []).filter((name) => /^\d+$/.test(name)).map(Number)
 }
