@@ -23,6 +23,7 @@ const DESCRIPTOR = 9
 /**
  * Empties the extra file and reloads the server at the end of recovery. Without strict mode, a standby that a DBA promotes must commit even if no
  * agent removes its placeholder. The agent's own promotions do not run this command, because postgresql.conf no longer includes the file by then.
+ * A `recovery_end_command` in `postgresql.recovery_conf` takes the place of this one, so commits then wait until the DBA clears the placeholder.
  */
 const RELEASE_COMMAND = `for f in ${FILE} ${TEMPORARY_FILE}; do test ! -e $f || echo >$f; done; read p <postmaster.pid; kill -HUP $p`
 
