@@ -3876,6 +3876,9 @@ components:
             promotion_failed:
               description: It has given the leader lock up because it could not be promoted, and has seen no primary since
               type: boolean
+            sees_primary:
+              description: 'A server that has shown this standby, less than ttl ago, that it is still a primary without the leader lock'
+              type: string
             replay_waits:
               description: Its replay is delayed or paused, and until that ends it connects to no new leader
               type: boolean

@@ -139,7 +139,7 @@ function memberStatus({
 }: ControlParts): MemberStatus {
   const { memory, actions, postgres, configuration, sql, fence, name, problems } = ha
   const { store, position, report, settings } = memory
-  const { view, proof, isIncomplete, heardTimeline, promotionFailed } = voterFacts(ha)
+  const { view, proof, isIncomplete, ...ofVote } = voterFacts(ha)
   return {
     name,
     scope,
@@ -174,8 +174,7 @@ function memberStatus({
     walOnDisk: memory.start.walOnDisk,
     walProof: proof,
     isIncomplete,
-    heardTimeline,
-    promotionFailed,
+    ...ofVote,
     wait: memory.wait,
     localTimeline: position.timeline,
     onDeadTimeline: isOnDeadTimeline(ha),

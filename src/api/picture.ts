@@ -113,11 +113,13 @@ function lacksStandby({ name, view, settings }: MemberStatus, seen: Observation)
 }
 
 function votePart(
-  { view, walProof = null, isIncomplete, heardTimeline, promotionFailed }: MemberStatus,
+  { view, walProof = null, isIncomplete, heardTimeline, promotionFailed, seesPrimary }: MemberStatus,
   seen: Observation,
 ): JsonObject {
   if (!seen.inRecovery || isIncomplete === undefined) return {}
-  return { vote: printVote(voteOf(seen, { view, proof: walProof, isIncomplete, heardTimeline, promotionFailed })) }
+  return {
+    vote: printVote(voteOf(seen, { view, proof: walProof, isIncomplete, heardTimeline, promotionFailed, seesPrimary })),
+  }
 }
 
 /**

@@ -38,6 +38,7 @@ const IS_SHOWN: Readonly<Record<keyof MemberStatus, boolean>> = {
   isIncomplete: true,
   heardTimeline: true,
   promotionFailed: true,
+  seesPrimary: true,
   wait: false,
   localTimeline: true,
   nextRunAt: false,

@@ -147,6 +147,8 @@ export interface MemberStatus {
     readonly heard_timeline?: number
     /** It has given the leader lock up because it could not be promoted, and has seen no primary since */
     readonly promotion_failed?: boolean
+    /** A server that has shown this standby, less than ttl ago, that it is still a primary without the leader lock */
+    readonly sees_primary?: string
     /** Its replay is delayed or paused, and until that ends it connects to no new leader */
     readonly replay_waits?: boolean
     /** Its data directory may lack WAL that it has confirmed; see the problem wal_incomplete */

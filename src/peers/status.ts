@@ -49,6 +49,7 @@ function statusIn(name: string, document: Json | undefined): PeerStatus {
     ...(vote ? { follows: vote.follows } : {}),
     ...(vote?.replayed ? { replayed: vote.replayed } : {}),
     ...(vote?.promotionFailed ? { promotionFailed: true } : {}),
+    ...(vote?.seesPrimary ? { seesPrimary: vote.seesPrimary } : {}),
     ...(vote?.heardTimeline ? { heardTimeline: vote.heardTimeline } : {}),
     ...(vote?.replayWaits ? { replayWaits: true } : {}),
     role,

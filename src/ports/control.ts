@@ -93,6 +93,7 @@ export interface MemberStatus {
   readonly walProof?: Voter['proof']
   readonly isIncomplete?: Voter['isIncomplete']
   readonly heardTimeline?: Voter['heardTimeline']
+  readonly seesPrimary?: Voter['seesPrimary']
   readonly promotionFailed?: Voter['promotionFailed']
   /** What keeps this member from taking the free lock, or from being promoted. */
   readonly wait?: Wait | null

@@ -85,7 +85,7 @@ export interface FastFailoverHooks {
    */
   revokedLeader(): string | null
   /** The former leader if its server has answered after its peer lease had ended, so that no lease guard has suspended it. */
-  unfencedLeader(): Member | null
+  unfencedLeader(): { readonly primary: Member; readonly answeredAt: Instant } | null
   /** Waits until a former leader's server that still runs has had the time to answer. A lost host causes no wait. */
   awaitFenceCheck(signal: AbortSignal): Promise<void>
   /** Runs `write`, which creates the leader key, once no peer lease binds this member's server. */

@@ -38,6 +38,7 @@ export type PeerStatus =
       readonly heardTimeline?: Timeline
       readonly replayWaits?: true
       readonly promotionFailed?: true
+      readonly seesPrimary?: string
       readonly role: Role | null
       readonly timeline: Timeline | null
       readonly tags: Tags

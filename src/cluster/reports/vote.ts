@@ -2,6 +2,7 @@ import type { Member } from '../keys/member.ts'
 import { isSyncLeader } from '../keys/sync-state.ts'
 import { type ClusterView, lockOwner } from '../keys/view.ts'
 import { isObject, type Json, type JsonObject } from '../text/json.ts'
+import { inOneLine } from '../text/values.ts'
 import { parseLsn } from '../wal/lsn.ts'
 import { parseTimeline, type Timeline } from '../wal/timeline.ts'
 import { provenWalEnd, type ReplayPoint, runOf, type WalEnd, type WalProof, walEnd } from '../wal/wal-end.ts'
@@ -22,7 +23,11 @@ export interface Vote {
   readonly replayWaits?: true
   /** The standby has given the lock up because it could not be promoted, and has seen no primary since. */
   readonly promotionFailed?: true
+  /** A server that has shown this standby, less than `ttl` ago, that it is still a primary without the lock. */
+  readonly seesPrimary?: string
 }
+
+const NAME_MAX = 300
 
 interface Address {
   readonly host: string
@@ -43,13 +48,17 @@ export interface Voter {
   readonly isIncomplete: boolean | null
   readonly heardTimeline?: Timeline | undefined
   readonly promotionFailed?: boolean | undefined
+  readonly seesPrimary?: string | undefined
 }
 
 /**
  * Builds a standby's vote. One SQL statement has read both its WAL position and the server that it streams from. So if the vote names a new leader in
  * `follows`, the position includes all WAL that the standby confirmed to the earlier primary.
  */
-export function voteOf(seen: Standby, { view, proof, isIncomplete, heardTimeline, promotionFailed }: Voter): Vote {
+export function voteOf(
+  seen: Standby,
+  { view, proof, isIncomplete, heardTimeline, promotionFailed, seesPrimary }: Voter,
+): Vote {
   return {
     walEnd: isIncomplete === false ? provenWalEnd(seen, proof) : null,
     isIncomplete: isIncomplete === true,
@@ -57,6 +66,7 @@ export function voteOf(seen: Standby, { view, proof, isIncomplete, heardTimeline
     ...(proof?.replayed && proof.run === runOf(seen) ? { replayed: proof.replayed } : {}),
     ...(heardTimeline ? { heardTimeline } : {}),
     ...(promotionFailed ? { promotionFailed } : {}),
+    ...(seesPrimary ? { seesPrimary } : {}),
     ...(seen.replayDelayed || seen.replayPaused ? { replayWaits: true } : {}),
   }
 }
@@ -84,6 +94,7 @@ export function printVote(vote: Vote): JsonObject {
     ...(vote.replayed ? { replayed: { location: vote.replayed.lsn, timeline: vote.replayed.timeline } } : {}),
     ...(vote.heardTimeline ? { heard_timeline: vote.heardTimeline } : {}),
     ...(vote.promotionFailed ? { promotion_failed: true } : {}),
+    ...(vote.seesPrimary ? { sees_primary: vote.seesPrimary } : {}),
     ...(vote.replayWaits ? { replay_waits: true } : {}),
   }
 }
@@ -92,7 +103,7 @@ export function printVote(vote: Vote): JsonObject {
 export function parseVote(value: Json | undefined): Vote | null {
   if (!isObject(value)) return null
   const end = parseLsn(value['wal_end'])
-  const { follows } = value
+  const { follows, sees_primary: seesPrimary } = value
   const heardTimeline = parseTimeline(value['heard_timeline'])
   return {
     walEnd: end === null ? null : walEnd(end),
@@ -100,6 +111,7 @@ export function parseVote(value: Json | undefined): Vote | null {
     follows: typeof follows === 'string' ? follows : null,
     ...parseReplayed(value['replayed']),
     ...(value['promotion_failed'] === true ? { promotionFailed: true } : {}),
+    ...(typeof seesPrimary === 'string' ? { seesPrimary: inOneLine(seesPrimary, NAME_MAX) } : {}),
     ...(value['replay_waits'] === true ? { replayWaits: true } : {}),
     ...(heardTimeline ? { heardTimeline } : {}),
   }

@@ -75,7 +75,7 @@ export const WAITS = {
   },
   'living primary': {
     stage: 'election',
-    waitsFor: 'an old primary that answers or sends WAL to stop, or a restore by hand to end',
+    waitsFor: 'an old primary that answers any standby, or sends it WAL, to stop, or a restore by hand to end',
     endlessBecause: 'two servers would take writes',
   },
   'old lease': {
@@ -194,7 +194,7 @@ export const WAITS = {
     stage: 'promotion',
     waitsFor: 'the `pre_promote` script',
     since: 'the script began',
-    limit: ['ttl', 'primary_start_timeout'],
+    limit: ['primary_start_timeout', 300_000],
     afterwards: 'it passes the lock to a member with the same WAL',
   },
   obstacle: {

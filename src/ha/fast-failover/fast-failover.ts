@@ -1,4 +1,3 @@
-import type { Member } from '../../cluster/keys/member.ts'
 import {
   type FastFailoverState,
   isShortTimeout,
@@ -99,7 +98,7 @@ export class FastFailover implements FastFailoverHooks {
     return this.#replica.revokedLeader()
   }
 
-  unfencedLeader(): Member | null {
+  unfencedLeader(): ReturnType<FastFailoverHooks['unfencedLeader']> {
     return this.#replica.unfencedLeader()
   }
 

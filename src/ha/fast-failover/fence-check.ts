@@ -14,6 +14,8 @@ import { streamsFrom } from '../local-server.ts'
 import type { PeerLeaseContext } from './context.ts'
 
 const ANSWER_MS = 5000
+/** On a busy host the guard may only be late. A server that leaves all probes of this time unanswered is treated as one that never answered. */
+const LATE_GUARD_MS = 1200
 
 type Prober = Pick<PeerLeaseContext, 'clock' | 'signal' | 'probes' | 'sql'>
 
@@ -34,9 +36,15 @@ export class FenceCheck {
     this.dueAt = dueAt
   }
 
-  /** The server has answered after its guard's last moment. No later silence takes that back. */
+  get answeredAt(): Instant {
+    return this.#answeredAt
+  }
+
+  /** The server has answered after its guard's last moment. One late probe does not take that back, nor does time without probes. */
   get isUnfenced(): boolean {
-    return this.#answeredAt >= this.dueAt
+    return (
+      this.#answeredAt >= this.dueAt && elapsedMs(this.#answeredAt, this.#probedAt) < LATE_GUARD_MS + 2 * this.#tookMs
+    )
   }
 
   /** Whether the server may run. An earlier answer and new WAL count only until the next probe, because they may predate the suspension. */

@@ -1,8 +1,8 @@
-import type { Member } from '../../cluster/keys/member.ts'
 import type { Heartbeat, PeerLeaseAnswer, Voter, VoterRequest } from '../../cluster/keys/peer-lease.ts'
 import { memberNamed } from '../../cluster/keys/view.ts'
 import { elapsedMs, type Instant, LONG_AGO, later } from '../../cluster/time.ts'
 import { type Budget, withBudget } from '../../ports/clock.ts'
+import { isLeader } from '../lock/lease.ts'
 import { insideCycleMs } from '../waiting.ts'
 import { did, saw } from '../world.ts'
 import { type PeerLeaseContext, Wakeup } from './context.ts'
@@ -51,15 +51,15 @@ export class ReplicaSide {
       ? null
       : fencedLeader(this.#revocation, this.#c.memory.store.lockedView?.leader ?? null, this.#c.clock.now())
 
-  /** Within `ttl` the lock is free, and the election goes on watching that server by itself. */
-  unfencedLeader(): Member | null {
+  /** Within `ttl` the lock is free, and the election goes on watching that server by itself. A winner does not, however long it takes. */
+  unfencedLeader(): FenceCheck | null {
     const { clock, memory } = this.#c
     const check = this.#fenceCheck
     const vote = this.#vote
     if (!check?.isUnfenced || !vote || vote.state === 'released') return null
     // A primary that has rewritten the leader key has disarmed, and runs by right.
     if (vote.ticket !== this.#revoked && vote.heartbeat?.lock !== memory.store.lockedView?.leader?.version) return null
-    return elapsedMs(check.dueAt, clock.now()) < memory.settings.ttlMs ? check.primary : null
+    return elapsedMs(check.answeredAt, clock.now()) < memory.settings.ttlMs || isLeader(this.#c) ? check : null
   }
 
   async awaitFenceCheck(signal: AbortSignal): Promise<void> {

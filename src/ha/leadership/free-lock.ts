@@ -12,6 +12,7 @@ const NOBODY_LEADS = { ...NO_WAITS, suspect: null, catchUpFrom: null } as const
 export const NO_FREE_LOCK: FreeLock = {
   ...NOBODY_LEADS,
   returnedAt: LONG_AGO,
+  request: null,
   win: null,
   raced: [],
   isOldPrimaryEnded: false,
@@ -50,6 +51,11 @@ export function noteSuspect(memory: Known, suspect: Suspect | null): void {
 
 export function noteCatchUp(memory: Known, catchUpFrom: string | null): void {
   change(memory, { catchUpFrom })
+}
+
+/** The candidate of a new request gets the whole time to take the lock. */
+export function noteRequest(memory: Known, request: FreeLock['request']): void {
+  if (request !== memory.freeLock.request) change(memory, { request, gaveWayAt: null })
 }
 
 /** The better member's time begins anew after a wait for the old primary, because that has held it up too. */

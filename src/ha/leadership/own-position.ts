@@ -11,6 +11,7 @@ import { insideCycleMs } from '../waiting.ts'
 import type { Cycle } from '../world.ts'
 import { hasGap } from './dcs-trust.ts'
 import type { WalPosition } from './facts.ts'
+import { livingPrimary } from './free-lock.ts'
 
 export type PositionSources = ServerScope & Pick<Cycle, 'clock' | 'dataDirectory' | 'log' | 'recovery'>
 
@@ -49,13 +50,17 @@ export async function lastLsnAfterElection(c: ServerScope & Pick<Cycle, 'view' |
 }
 
 /** The remembered facts that this member needs, together with a fresh observation of its server, to report its vote. */
-export function voterFacts({ memory, clock }: Pick<Cycle, 'memory' | 'clock'>): Voter {
+export function voterFacts({ memory, clock, fastFailover }: Pick<Cycle, 'memory' | 'clock' | 'fastFailover'>): Voter {
   const { store, settings, position, wal } = memory
   const { trust } = store
+  const living = livingPrimary({ memory, settings, clock })
+  // Until this standby has probed it in an election, the check of fast failover is its last word on the old primary.
+  const unfenced = memory.freeLock.since === null ? fastFailover?.unfencedLeader()?.primary.name : undefined
   const isNews = !trust.isConfirmed && trust.timeline > (store.view?.status.timeline ?? 1)
   return {
     ...(isNews ? { heardTimeline: asTimeline(trust.timeline) } : {}),
     promotionFailed: elapsedMs(memory.freeLock.promotionFailedAt ?? LONG_AGO, clock.now()) < FAILED_PROMOTION_MS,
+    seesPrimary: living?.isPrimary ? living.name : unfenced,
     view: hasGap(trust, clock.now(), settings.ttlMs) ? null : store.view,
     proof: position.proof,
     isIncomplete: wal.isRead ? wal.doubt !== null : null,

@@ -117,6 +117,24 @@ export const primaryWithLease: typeof primaryWithoutAgent = {
   },
 }
 
+/** A standby passes on only what it has seen itself, so two standbys cannot keep each other waiting. */
+const primarySeenByOthers: RaceRule = {
+  name: 'a primary that another standby still reaches is left alone',
+  // Example: primary A runs on without its agent. B streams from it and waits. C is cut off from A, but not from B.
+  prevents: 'Two servers take writes, because the one standby that cannot reach the old primary takes it for lost.',
+  judge({ answers, unattended, revokedLeader, now }) {
+    const isStopped = unattended?.role === 'not-running' || unattended?.role === 'standby'
+    const settled =
+      unattended && !revokedLeader && (isStopped || isAttended(unattended, answers)) ? unattended.name : null
+    const witness = answers
+      .filter((peer) => peer.kind === 'reachable')
+      .find(({ seesPrimary }) => seesPrimary && seesPrimary !== settled)
+    if (!witness) return null
+    const because = `${witness.name} has seen ${witness.seesPrimary} run as a primary less than ttl ago; start its agent, or stop it`
+    return polling(now, waitWithoutEnd('living primary', because, warning(`Not taking the lock: ${because}`)))
+  },
+}
+
 export type SuspensionFacts = OwnFacts & Pick<RaceFacts, 'position' | 'answers' | 'unattended' | 'revokedLeader'>
 
 /**
@@ -143,7 +161,12 @@ export const unknownToSuspendedPrimary: Rule<SuspensionFacts> = {
 }
 
 /** Every contest asks these rules, because a promotion beside an old primary that still takes writes is split-brain. */
-export const OLD_PRIMARY_RULES: readonly RaceRule[] = [primaryWithoutAgent, primaryWithLease, unknownToSuspendedPrimary]
+export const OLD_PRIMARY_RULES: readonly RaceRule[] = [
+  primaryWithoutAgent,
+  primaryWithLease,
+  primarySeenByOthers,
+  unknownToSuspendedPrimary,
+]
 
 /**
  * The members that may run a primary under a peer lease. A member that has just appeared cannot tell whether the leader key has expired or

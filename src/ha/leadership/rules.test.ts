@@ -203,6 +203,10 @@ const CASES: Readonly<Record<string, { readonly decides: Situation; readonly sil
     decides: { b: null, facts: { unattended: LEASE_MAY_RUN } },
     silent: { b: null, facts: { unattended: { ...LEASE_MAY_RUN, suspectedMs: 30_000 } } },
   },
+  'a primary that another standby still reaches is left alone': {
+    decides: { b: null, c: { seesPrimary: 'b' } },
+    silent: { b: null, c: { seesPrimary: 'b' }, facts: { unattended: { ...LEASE_MAY_RUN, role: 'not-running' } } },
+  },
   'a member whose watchdog does not work does not race': {
     decides: { facts: { watchdogWorks: false } },
     silent: { facts: { fenceFailedAt: (NOW - 10_000) as Instant } },

@@ -10,6 +10,7 @@ import {
   noteCatchUp,
   noteGivingWay,
   noteOldPrimaryEnded,
+  noteRequest,
   noteWin,
 } from './free-lock.ts'
 import { type ElectionSources, gatherOwnFacts, gatherRaceFacts } from './gather.ts'
@@ -26,6 +27,7 @@ import { unattendedServer } from './unattended-server.ts'
 /** Whether this member should try to take the free lock. */
 export async function judgeCandidacy(c: ElectionSources & Pick<Cycle, 'dcs' | 'alarm' | 'problems'>): Promise<boolean> {
   const own = await gatherOwnFacts(c)
+  noteRequest(c.memory, own.request?.version ?? null)
   const raced = otherAddresses(own)
   const early = decide(OWN_RULES, own)
   await carryOut(c, early)
@@ -72,7 +74,7 @@ async function judgeOrderInPause(c: ElectionSources, own: OwnFacts): Promise<Ver
  */
 export async function whyRevokedPrimaryMayWrite(c: ElectionSources): Promise<string | null> {
   await c.fastFailover?.awaitFenceCheck(c.signal)
-  const member = c.fastFailover?.unfencedLeader()
+  const member = c.fastFailover?.unfencedLeader()?.primary
   if (!member) return null
   const [unattended, answers] = await Promise.all([
     unattendedServer(c),

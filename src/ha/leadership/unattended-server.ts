@@ -123,12 +123,14 @@ function suspects(c: Search, seen: Observation | null): readonly Suspect[] {
   // If this agent has not seen the last leader itself, the record of that leader in `status` may be outdated. The server that sends WAL to this
   // standby is then suspected first.
   const isWitnessed = witnessed && (witnessed.name === c.name || memberAddress(witnessed).host !== null)
-  const unfenced = lastLeader(c, c.fastFailover?.unfencedLeader() ?? null)
-  const first =
-    c.memory.freeLock.suspect ??
-    (unfenced && { ...unfenced, isPrimary: true }) ??
-    (isWitnessed ? null : walSender(c, seen))
+  const first = c.memory.freeLock.suspect ?? unfencedLeader(c) ?? (isWitnessed ? null : walSender(c, seen))
   return [first, leader?.name === first?.name ? null : leader].filter((one) => one !== null)
+}
+
+function unfencedLeader(c: Search): Suspect | null {
+  const check = c.fastFailover?.unfencedLeader()
+  const suspect = check && lastLeader(c, check.primary)
+  return suspect ? { ...suspect, isPrimary: true, heardAt: check.answeredAt } : null
 }
 
 function lastLeader({ name: self, view, memory, clock }: Search, member: Member | null): Suspect | null {

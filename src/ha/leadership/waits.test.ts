@@ -93,6 +93,13 @@ test('a request whose candidate never takes the lock is withdrawn, and another m
   assert.ok(s.said('the request is withdrawn, because no member has taken the lock for it in time'))
 })
 
+test('a request that is made after a long wait for a better member gets its own time', async () => {
+  const s = (await vacancy()).peer('c', { lsn: lsn(2000) })
+  await takesLockAt(s)
+  await s.request({ member: 'c' }).cycle()
+  assert.ok(!s.did('failover'), 'the request is not withdrawn')
+})
+
 test('bounded waits that apply together overlap, and the lock is taken at the last deadline that was shown', async () => {
   const s = new Scene().config({ failsafe_mode: true, fast_failover: true }).leader(null)
   s.member('b', { role: 'primary', fast_failover: { armed: true } })

@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import type { Instant } from '../../cluster/time.ts'
 import { lsn } from '../../cluster/wal/lsn.ts'
 import { aborted } from '../../ports/clock.ts'
 import { voterFacts } from '../leadership/own-position.ts'
@@ -21,12 +22,12 @@ const OBSTACLES: Readonly<Record<string, readonly [(s: Scene) => unknown, cause:
       s.ha.lifecycle.prePromote = (signal) => aborted(signal).then(() => false)
     },
     /pre_promote/,
-    330,
+    600,
   ],
 }
 
 /** Runs a cycle every 10 s. @returns the second at which the winner released the lock; `null`: it kept it */
-async function releasesAt(s: Scene, limit = 600): Promise<number | null> {
+async function releasesAt(s: Scene, limit = 700): Promise<number | null> {
   for (let second = 0; second < limit; second += 10, s.nowMs += 10_000) {
     await s.cycle()
     if (s.did('release')) return second
@@ -97,4 +98,14 @@ test('if the next winner gives up too, a member whose promotion has failed leave
   assert.equal(s.ha.memory.wait?.name, 'head start')
   s.nowMs += 3000
   assert.equal((await s.cycle()).rule, 'promotion-postponed-timeline')
+})
+
+test('a slow pre_promote script is cut short only once while the cluster has no primary', async () => {
+  const s = new Scene()
+    .leader(null)
+    .peer('c')
+    .remembers('freeLock', { promotionFailedAt: 0 as Instant })
+  OBSTACLES['its pre_promote script hangs']?.[0](s)
+  assert.equal(await releasesAt(s), null)
+  assert.ok(s.did('acquire'))
 })

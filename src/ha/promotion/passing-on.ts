@@ -30,7 +30,9 @@ export async function waitOrPassOn(
   because: string,
 ): Promise<CycleResult | null> {
   const wait = boundedWait(name, since, { settings: c.settings, now: c.clock.now() }, because)
-  if (wait || !(await mayPassOn(c))) {
+  // A script may only be slow, and on every member. So it is cut short only once, or none would ever end.
+  const hasHadTurn = name === 'script' && c.memory.freeLock.promotionFailedAt !== null
+  if (wait || hasHadTurn || !(await mayPassOn(c))) {
     noteWait(c, wait ?? endlessWait('successor', because))
     return null
   }

@@ -1,3 +1,4 @@
+import type { Version } from '../../cluster/keys/stored.ts'
 import type { Instant } from '../../cluster/time.ts'
 import type { PeerAddress } from '../../ports/peers.ts'
 import type { Upstream } from '../../ports/upstream.ts'
@@ -11,6 +12,8 @@ export interface FreeLock {
   readonly returnedAt: Instant
   /** When this member first left the lock to a better member, or to the candidate of a request. */
   readonly gaveWayAt: Instant | null
+  /** The version of the request that was in force in the last election. */
+  readonly request: Version | null
   /** Since when another member has been about to start its server; `null`: none is. */
   readonly startSeenAt: Instant | null
   /** Since when a standby that will not lead has had more WAL than this member; `null`: none has. */

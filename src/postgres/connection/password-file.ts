@@ -61,7 +61,7 @@ export class PasswordFile {
         await putFile(own.path, text(lines), 0o600)
         return own.path
       }).catch((second: unknown) => {
-        throw new Error(`${errorText(error)}; ${errorText(second)}`, { cause: second })
+        throw new Error(`${errorText(error)}; ${errorText(second)}`, { cause: error })
       })
       if (this.#standIn?.configured !== configured)
         this.#log.error(`postgresql.pgpass cannot be written, so ${path} is used: ${errorText(error)}`)

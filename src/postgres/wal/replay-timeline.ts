@@ -21,7 +21,7 @@ export async function replayTimeline(wal: string, replayed: Lsn, segmentBytes: n
   const [newest, ...older] = (await readdir(wal))
     .filter((name) => pattern.test(name))
     .sort()
-    .reverse()
+    .toReversed()
   if (newest === undefined) return null
   const last = timelineOf(newest)
   const history = last === 1 ? [] : parseTimelineHistory(await readFile(join(wal, historyFileName(last)), 'utf8'))

@@ -113,6 +113,7 @@ export class SimPeers implements Peers {
           ...(vote ? { follows: vote.follows } : {}),
           ...(vote?.replayed ? { replayed: vote.replayed } : {}),
           ...(vote?.promotionFailed ? { promotionFailed: true } : {}),
+          ...(vote?.seesPrimary ? { seesPrimary: vote.seesPrimary } : {}),
           ...(vote?.heardTimeline ? { heardTimeline: vote.heardTimeline } : {}),
           role: agent.postgres.postgres.role,
           // As in the real REST API, a replica reports the timeline that its agent remembers.
