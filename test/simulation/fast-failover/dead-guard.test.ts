@@ -62,11 +62,11 @@ for (const mode of [false, 'quorum'])
 test('a guard that suspends the primary a second late still allows a fast failover', async () => {
   const violations = await playArmed({
     async play(stage) {
-      const old = stage.leader
+      const { standbys, leader: old } = stage
       loseAgentAndGuards(stage)
       await stage.run(2500)
       old.guard.process.thaw({ timersFirst: true })
-      await stage.until('a standby takes over', () => ![null, old].includes(stage.primary), 3000)
+      await stage.until('a standby takes over', () => standbys.some(({ server }) => server.isWritable), 3000)
     },
   })
   assert.deepEqual(violations, [])
