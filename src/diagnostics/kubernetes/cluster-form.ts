@@ -177,6 +177,7 @@ function accessOf({ sources, dnsName }: ClusterForm): JsonObject {
   const ranges = sources.split(/[, ]+/).filter(Boolean)
   return {
     ...(ranges.length > 0 ? { enableMasterLoadBalancer: true, allowedSourceRanges: ranges } : {}),
+    // Source ranges give the primary a load balancer, and external-dns publishes its name from this annotation.
     ...(dnsName === '' ? {} : { masterServiceAnnotations: { 'external-dns.alpha.kubernetes.io/hostname': dnsName } }),
   }
 }

@@ -11,7 +11,10 @@ interface Reporting {
   readonly say: (line: string) => void
 }
 
-/** Writes a support bundle. Nothing reaches the disk before it is redacted. */
+/**
+ * Writes a support bundle, and changes nothing in the cluster. `objects/` has the manifest and the other Kubernetes objects, `logs/` the end of each
+ * container's log, and `matriarchctl/` the output of `status`, `doctor`, `why` and `history`. Nothing reaches the disk before it is redacted.
+ */
 export async function report({ kubectl, name, nowMs, say }: Reporting, request: ReportRequest): Promise<void> {
   const { objects, texts, variables, gaps } = await new Collector(kubectl, name, request).collect()
   const redaction = new KubernetesRedaction()

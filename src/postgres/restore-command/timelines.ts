@@ -57,6 +57,7 @@ export class ArchivedTimelines {
       if (signal.aborted) return
       const facts = JSON.stringify([server.identity, server.state, server.role, cluster()])
       const every = server.role === 'primary' ? PRIMARY_CYCLES : STANDBY_CYCLES
+      // The archive is asked only every few cycles, so `foreign_timeline` can take that long to appear.
       if (facts === last.facts && ++last.cycles < every) continue
       last = { facts, cycles: 0 }
       await this.#look(cluster, signal).catch((error: unknown) =>

@@ -21,6 +21,7 @@ export interface Pace {
 }
 
 export const STEADY: Pace = { bytesPerSecond: 32e6, readsPerSecond: 500, duty: 1 / 3 }
+/** The round before a switchover reads three times as fast, because the switchover waits for it. */
 export const HURRIED: Pace = { bytesPerSecond: 96e6, readsPerSecond: 1500, duty: 1 }
 
 const BATCH_RUNS = 16

@@ -47,6 +47,7 @@ const OWNED: readonly (readonly [RegExp, string])[] = [
   [/^pool_mode$/, 'use spec.connectionPooler.mode'],
   [/^max_db_connections$/, 'use spec.connectionPooler.maxDBConnections'],
   [
+    // With other values of these timeouts and of the keep-alive, the router could not hold clients through a switchover.
     /^(server_login_retry|server_connect_timeout|query_timeout|tcp_keepalive|pidfile|unix_socket_\w+)$/,
     'the router owns it, to hold clients through a switchover',
   ],

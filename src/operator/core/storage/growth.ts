@@ -103,6 +103,7 @@ function usedPercent({ freeBytes, totalBytes }: Disk): number {
   return Math.floor(100 - (100 * freeBytes) / totalBytes)
 }
 
+/** A disk counts as filling at `growAtPercent`, or already at half full if it will soon be full. */
 function isFilling(disk: Disk, atPercent: number): boolean {
   const isSoon = disk.fullInMs !== null && disk.fullInMs < SOON_MS
   return usedPercent(disk) >= (isSoon ? Math.min(atPercent, 50) : atPercent)
