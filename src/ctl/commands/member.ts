@@ -105,6 +105,7 @@ interface Joining {
   readonly copied: Readonly<Record<string, string>>
 }
 
+/** A new server gets this host's `other-site.yml` as it is, even if the addresses in it are outdated. */
 function otherSiteFile({ files }: LocalHolder): Joining['copied'] {
   const path = join(dirname(files.certificate), OTHER_SITE_FILE)
   try {

@@ -99,6 +99,7 @@ export function loginsOf({ config, tools }: Pick<Session, 'config' | 'tools'>, o
   // `client_min_messages` would hide the warning that a wait for a synchronous standby was cancelled.
   const direct = { ...login, options: '-c search_path=pg_catalog -c client_min_messages=warning' }
   if (!via) return { member: direct, application: null }
+  // A `--via` without a user of its own gets the drill's login. Another user must not inherit that login's password or certificate.
   const role = via['user'] !== undefined && via['user'] !== user ? via['user'] : null
   const base = role === null ? login : { dbname, application_name: login.application_name }
   const ports = (via['port'] || '5432').split(',')

@@ -12,6 +12,7 @@ import type { Ha } from '../world.ts'
 import { needsDisk, type Standstill, seenIn } from './signals.ts'
 import { noteDiskWait } from './watch.ts'
 
+/** With the short timeout the agent queries its server this often, because the next cycle could come later than the timeout itself. */
 export const QUICK_LOOK_MS = 1000
 /** A working disk flushes WAL, or completes a test write, within this time. A slower disk only causes an extra cycle. */
 const SUSPECT_MS = 200

@@ -29,7 +29,10 @@ const LOOK_MS = 500
 const CONFLICT = /^(RecoveryConflict|relation$|Buffer(Pin|Cleanup)$|ProcSignalBarrier$)/
 const RESTING = /^Recovery(?!Conflict)/
 
-/** Terminates the sessions that block this standby's replay, if commits wait for that replay. It runs in each cycle of every member. */
+/**
+ * Terminates the sessions that block this standby's replay, if commits wait for that replay. It runs in each cycle of every member.
+ * It terminates none in a pause, or in a standby cluster, which takes no commits.
+ */
 export async function freeReplayForCommits(c: Scope): Promise<void> {
   const { settings, clock, sql } = c
   const isBusy = (c.actions.running?.kind ?? 'promote') !== 'promote'
@@ -72,6 +75,7 @@ function dependentLeader(c: Scope): Member | null {
   return upstream && upstreamName(upstream) === leader?.name ? leader : null
 }
 
+/** A leader that runs Patroni never reports `lacks_standby`, so no session is terminated for it. */
 async function lacksStandby(c: Scope, leader: Member): Promise<boolean> {
   const [answer] = await askMembers(c, addressesOf([leader]), LOOK_MS)
   return answer?.kind === 'reachable' && answer.lacksStandby === true

@@ -74,6 +74,7 @@ export function planFallback(
     if (!minimum) return [[last.name, last.isManaged ? last.setting : null]]
     const least = parseInteger(control[minimum.item])
     if (least === undefined) return []
+    // A limit never falls back below its value in pg_control, because a hot standby would refuse to start with it.
     const allowed = Math.max(least, Number(last.setting))
     return allowed === parseInteger(value) ? [] : [[last.name, String(allowed)]]
   })
