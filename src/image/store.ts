@@ -16,6 +16,7 @@ const KUBERNETES = {
   leader_label_value: 'master',
   standby_leader_label_value: 'master',
   labels: { application: 'spilo' },
+  // Where the Role does not permit this, as the operator's does not, the agent uses the Service.
   bypass_api_service: true,
 }
 

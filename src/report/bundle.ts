@@ -26,6 +26,7 @@ export async function writeBundle(bundle: Bundle, file: string | undefined): Pro
   const folder = `${pathPart(cluster)}-report`
   const path = file ?? `${folder}-${moment.replace(/\D/g, '')}.tar.gz`
   const archive = tarGz(new Map(files.map(([name, text]) => [`${folder}/${name}`, text])), nowMs)
+  // Only the owner may read the bundle, because its logs can quote table data. An existing file is never overwritten.
   await writeFile(path, archive, { flag: 'wx', mode: 0o600 })
   return [
     ...missing,
