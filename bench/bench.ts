@@ -35,6 +35,8 @@ export interface BenchOptions {
   readonly restMs: number
   /** The time between two commits of a client, which is also the precision of an outage. */
   readonly everyMs: number
+  /** The hosts get the library that `delaySyncs` needs. */
+  readonly slowsSyncs?: true
 }
 
 /** One agent's cluster, which all scenarios and repetitions share. */
@@ -60,7 +62,7 @@ export class Bench {
   static async create(options: BenchOptions, machine: Machine, label: string): Promise<Bench> {
     const { agent, conditions, members } = options
     const { load, dcs, timing } = conditions
-    const checkout = agent in AGENT_TITLES ? process.cwd() : await checkoutOf(agent)
+    const checkout = await checkoutOf(agent)
     const settings = { ...(agent !== 'patroni' && { fast_failover: hasFastFailover(agent) }), ...conditions.settings }
     if (dcs !== null) {
       const cluster = await Cluster.create({
@@ -80,7 +82,7 @@ export class Bench {
       checkout,
       mode: 'quorum',
       timing,
-      machine: { ...machine, disk, faketime: null, syncs: 'no sync is slowed down here' },
+      machine: { ...machine, disk, faketime: null, syncs: options.slowsSyncs ?? 'no sync is slowed down here' },
       quickStart: members,
       stores: agent === 'patroni' ? ['etcd1'] : [],
       label,
@@ -227,12 +229,14 @@ function git(...words: readonly string[]): string {
   return execFileSync('git', words, { encoding: 'utf8', stdio: 'pipe' }).trim()
 }
 
-async function checkoutOf(commit: string): Promise<string> {
-  const folder = resolve('.build/releases', git('rev-parse', '--verify', '--end-of-options', `${commit}^{commit}`))
+/** The built checkout of an agent, which is this one unless the agent is a commit. */
+export async function checkoutOf(agent: string): Promise<string> {
+  if (agent in AGENT_TITLES) return process.cwd()
+  const folder = resolve('.build/releases', git('rev-parse', '--verify', '--end-of-options', `${agent}^{commit}`))
   mkdirSync(resolve(folder, '..'), { recursive: true })
   if (!existsSync(resolve(folder, 'dist/matriarchctl.cjs'))) {
     rmSync(folder, { recursive: true, force: true })
-    await buildRelease(commit, folder)
+    await buildRelease(agent, folder)
   }
   return folder
 }

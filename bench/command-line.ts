@@ -25,6 +25,11 @@ export function positive(option: string, text: string): number {
   return value
 }
 
+export function whole(option: string, text: string): number {
+  if (!/^[1-9]\d*$/.test(text)) throw new Error(`${option} is "${text}", expected a whole number above 0`)
+  return Number(text)
+}
+
 export function versionOf(program: string): string {
   return /\d+(\.\d+)+/.exec(spawnSync(program, ['--version'], { encoding: 'utf8' }).stdout)?.[0] ?? 'unknown'
 }

@@ -7,7 +7,7 @@ import { CURRENT_PATRONI, patroniFolder } from '../test/harness/patroni.ts'
 import { postgresBin } from '../test/harness/programs.ts'
 import { STORE_KINDS } from '../test/harness/store.ts'
 import { Bench, type BenchOptions } from './bench.ts'
-import { installPatroni, messageOf, oneOf, positive, say, versionOf } from './command-line.ts'
+import { installPatroni, messageOf, oneOf, positive, say, versionOf, whole } from './command-line.ts'
 import { AGENT_TITLES, type Conditions, DEFAULT_TIMING, LOADS } from './conditions.ts'
 import { DIVERGED_COMMITS } from './diverged-commits.ts'
 import { FAULTS, FURTHER_EVENTS } from './faults.ts'
@@ -163,11 +163,6 @@ function settingOf(text: string): readonly [string, unknown] {
   const [, key, value] = /^(\w+)=(.+)$/.exec(text) ?? []
   if (key === undefined || value === undefined) throw new Error(`--set is "${text}", expected KEY=VALUE`)
   return [key, /^(true|false|\d+(\.\d+)?)$/.test(value) ? JSON.parse(value) : value]
-}
-
-function whole(option: string, text: string): number {
-  if (!/^[1-9]\d*$/.test(text)) throw new Error(`${option} is "${text}", expected a whole number above 0`)
-  return Number(text)
 }
 
 /** Runs scenarios that can share their clusters. */

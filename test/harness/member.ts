@@ -79,6 +79,8 @@ export class Member {
   readonly apiPort: number
   /** The content of the configuration file. Change it before `start`, or before `writeConfig` and a reload. */
   readonly config: ConfigDocument
+  /** See `ProgramOptions.launcher`. Change it before `start`. */
+  launcher: readonly string[] = []
   #place: MemberPlace
   #agentCommand: readonly string[]
   #program: Program | null = null
@@ -140,6 +142,7 @@ export class Member {
       namespace: host.namespace,
       volume: host.volume,
       isNetAdmin,
+      launcher: this.launcher,
     }
     this.#program = await startProgram(argv, env ? { ...options, env } : options)
   }

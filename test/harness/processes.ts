@@ -18,6 +18,8 @@ export interface ProgramOptions {
   readonly volume?: Host['volume']
   /** The program may change the addresses of that namespace, as with `AmbientCapabilities=CAP_NET_ADMIN`. */
   readonly isNetAdmin?: boolean
+  /** A command that runs as root and execs the rest, as a service manager does. It is used only together with `namespace`. */
+  readonly launcher?: readonly string[]
 }
 
 export interface Exit {
@@ -37,9 +39,9 @@ export interface Program {
 
 /** @throws when the program cannot be started */
 export async function startProgram(argv: readonly string[], options: ProgramOptions): Promise<Program> {
-  const { namespace = null, user } = options
+  const { namespace = null, user, launcher = [] } = options
   const [command = '', ...args] =
-    namespace === null ? argv : [...withVolume(options), ...enter(namespace, options), ...argv]
+    namespace === null ? argv : [...withVolume(options), ...launcher, ...enter(namespace, options), ...argv]
   const log = asUser(user, () => openSync(options.logFile, 'a'))
   const child = spawn(command, args, {
     cwd: options.cwd,
