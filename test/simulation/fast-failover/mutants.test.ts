@@ -111,10 +111,11 @@ const MUTANTS: readonly (readonly [string, keyof typeof Incidents.INCIDENTS, Edi
   ],
 ]
 
-/** These edits remove the two extra checks in which members probe each other's servers, because the protocol has to be safe without them. */
+/** These edits remove the extra checks in which members probe each other's servers, because the protocol has to be safe without them. */
 const NO_PROBES: readonly Edit[] = [
   [`${HERE}/primary-side.js`, 'await mayHaveSuccessor(', 'false && mayHaveSuccessor('],
   [`${HERE}/replica-side.js`, 'this.#fenceCheck?.probe(forMs)', 'null'],
+  ['src/ha/leadership/race-rules.js', 'if (!witness)', 'if (true)'],
 ]
 
 function simulatorWith(edits: readonly Edit[]): Promise<typeof Incidents> {
