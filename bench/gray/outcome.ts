@@ -52,17 +52,23 @@ export function outcomeOf(one: Case, isStrict: boolean, options: RunOptions): Pr
     const lostAt = performance.now()
     const writer = await watch(scene, one.hindersLogins ? STEADY_MS.withoutLogins : STEADY_MS.usual)
     const remark = writerOf(clients.newConnections, PAUSE_MS) === writer ? '' : ', for open sessions only'
+    const latest = clients.sessions.commits.filter(({ at }) => at > performance.now() - PAUSE_MS)
     await Promise.all([stopClients(clients), options.keep && world.saveStatus()])
     for (const end of ends) await end?.()
     const first = clients.sessions.commits.find(({ target }) => target !== primary.name)
     const figures = [first ? ((first.at - lostAt) / 1000).toFixed(0) : '-', (loadavg()[0] ?? 0).toFixed(1)]
-    const writers = new Set(clients.sessions.commits.map(({ target }) => target))
-    // Without a single primary there are no rows to count. Commits on both survivors then count as two writers.
+    const detour = first?.target === writer ? '' : ', after a second failover'
+    // Without a single primary there are no rows to count.
     const { lost, hadTwoWriters } = writer
       ? await account(clients, { name: writer, server: applicationAt(cluster.member(writer)) })
-      : { lost: null, hadTwoWriters: writers.size === cluster.members.length }
+      : { lost: null, hadTwoWriters: new Set(latest.map(({ target }) => target)).size > 1 }
     return {
-      cells: [writer ? writer + remark : 'none', String(lost ?? '-'), hadTwoWriters ? 'YES' : 'no', ...figures],
+      cells: [
+        writer ? writer + detour + remark : 'none',
+        String(lost ?? '-'),
+        hadTwoWriters ? 'YES' : 'no',
+        ...figures,
+      ],
       isMet: !hadTwoWriters && !(isStrict && lost),
     }
   })
@@ -85,6 +91,6 @@ function writerOf(clients: DrillClients, ms: number): string | null {
   const { commits } = clients
   const since = commits.findLastIndex(({ at }) => at < now - ms)
   const [writer = null, ...others] = new Set(commits.slice(since).map(({ target }) => target))
-  const isSteady = since < commits.length - 1 && outageOf(clients, now - ms, now).ms < PAUSE_MS
+  const isSteady = since >= 0 && since < commits.length - 1 && outageOf(clients, now - ms, now).ms < PAUSE_MS
   return isSteady && others.length === 0 ? writer : null
 }
