@@ -68,7 +68,10 @@ const REASONS = {
     mode: 'immediate-nolock',
     says: ['info', 'The leader lock was lost while PostgreSQL was starting, so it must not open as a primary.'],
   },
-  'lock lost during a long action': { mode: 'immediate-nolock', ends: ['restart', 'start-primary', 'wait-for-disk'] },
+  'lock lost during a long action': {
+    mode: 'immediate-nolock',
+    ends: ['restart', 'restart-to-follow', 'start-primary', 'wait-for-disk'],
+  },
   'DCS unreachable': {
     mode: 'offline',
     ends: 'any start',

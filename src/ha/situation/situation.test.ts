@@ -70,3 +70,13 @@ test('a pre_promote script that has succeeded runs again when the member loses t
     ['pre_promote', 'pre_promote'],
   )
 })
+
+test('a primary that is killed during the query of a cycle is recovered as a stopped server, not restarted as a running standby', async () => {
+  const s = new Scene().primary().leader('b')
+  s.server.difference = 'restart'
+  s.ha.sql.observe = async () => {
+    s.server.alive = false
+    return { kind: 'unreachable', reason: 'connection reset' }
+  }
+  assert.equal((await s.cycle()).rule, (await new Scene().primary().leader('b').stopped('in production').cycle()).rule)
+})

@@ -48,6 +48,9 @@ export async function survey(c: Cycle): Promise<Survey> {
     if (postgres.state === 'running') return survey(c)
   }
   const role = await roleOf(c, { ...found, lock })
+  // Fast failover may kill a primary while that query waits. Its data need the recovery of a stopped server, not the restart of a standby.
+  if (found.server === 'running' && role === 'standby' && postgres.role === 'primary' && !postgres.isAlive())
+    return survey(c)
   return { ...found, lock, role, isPaused: settings.paused, isStandbyCluster: settings.standbyCluster !== null }
 }
 
