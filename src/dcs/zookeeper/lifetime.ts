@@ -7,6 +7,7 @@ import type { Lease } from '../../ports/dcs.ts'
  * The ZooKeeper leader decides when a session expires, but the client may be connected to another server. That server reports the client's activity
  * to the leader only twice per tick (a tick is 2 s by default). So a request is known to have prolonged the session only `reportMs` after its
  * answer. The handshake that created the session or moved it to this server counts at once, because the ZooKeeper leader takes part in it.
+ * While pings are answered promptly, the primary's lease is therefore about 1 to 3 s shorter than the granted timeout.
  */
 export class Lifetime {
   /** The timeout that the server has granted, which may be less than was requested. */

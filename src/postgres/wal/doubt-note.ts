@@ -8,7 +8,10 @@ function noteIn(dataDir: string): string {
   return join(dataDir, 'matriarch.incomplete')
 }
 
-/** Reads the marker that this member's WAL may be incomplete. A marker that cannot be parsed still counts. */
+/**
+ * Reads the marker `matriarch.incomplete`, which says that this member may lack WAL that it has confirmed (the problem `wal_incomplete`). A marker
+ * that cannot be parsed still counts.
+ */
 export async function readDoubtNote(dataDir: string): Promise<WalDoubt | null> {
   const text = await readText(noteIn(dataDir))
   if (text === null) return null
