@@ -49,6 +49,7 @@ export const WITH_TOOLS = [
   'src/postgres/connection/password-file',
   'src/postgres/unfinished-work',
   'src/router/haproxy/haproxy',
+  'src/system/priority',
   'test/harness/network',
   'test/harness/server-user',
   'test/repository/alerts',

@@ -11,6 +11,7 @@ import { isWitness } from '../config/sections/section-store.ts'
 import type { Config, Problem } from '../config/types.ts'
 import { systemClock } from '../system/clock.ts'
 import { endWithReaders, exitAfterOutput } from '../system/exit.ts'
+import { takePriority } from '../system/priority.ts'
 import { type Arguments, readArguments, USAGE } from './arguments.ts'
 import { assemble } from './assemble.ts'
 import { firstDynamic } from './first-dynamic.ts'
@@ -102,6 +103,12 @@ async function validate(args: Arguments): Promise<number> {
 }
 
 async function run(args: Arguments): Promise<number> {
+  const childNice = process.env['MATRIARCH_CHILD_NICE']
+  if (childNice && !/^1?\d$/.test(childNice)) {
+    process.stderr.write(`matriarch: MATRIARCH_CHILD_NICE is "${childNice}", expected a whole number from 0 to 19\n`)
+    return 1
+  }
+  takePriority(childNice ? Number(childNice) : null)
   const environment = readEnvironment(process.env)
   for (const variable of environment.consumed) delete process.env[variable]
   const origin: ConfigOrigin = { path: args.configPath, environment }

@@ -6,6 +6,7 @@ import { type Instant, later } from '../cluster/time.ts'
 import type { Clock } from '../ports/clock.ts'
 import type { Fence } from '../ports/fence.ts'
 import type { Log } from '../ports/log.ts'
+import { raiseAutogroup } from '../system/priority.ts'
 import { BootClock } from './boot-clock.ts'
 import { earlierGuards } from './earlier-guards.ts'
 import { GuardClock } from './guard-clock.ts'
@@ -247,6 +248,7 @@ export class LeaseGuard implements Fence {
     })
     this.#child = child
     child.unref()
+    raiseAutogroup(child.pid)
     return new Promise((resolve) => {
       const late = setTimeout(() => resolve(false), READY_MS)
       let wasReady = false

@@ -7,6 +7,7 @@ import { parseJson, printJson } from '../cluster/text/json.ts'
 import type { Instant } from '../cluster/time.ts'
 import { openOwn } from '../files/own-file.ts'
 import type { PeerGuard } from '../ports/peer-lease.ts'
+import { raiseAutogroup } from '../system/priority.ts'
 import { GuardClock } from './guard-clock.ts'
 import { moveDeadline, type PeerRecord, parsePeerRecord, printPeerRecord, RECORD_BYTES } from './lease-file.ts'
 import type { LeaseGuardDeps, LeaseGuardOptions } from './lease-guard.ts'
@@ -182,6 +183,7 @@ export class PeerLeaseGuard implements PeerGuard {
     const { file } = binding
     const child = spawn(program, ['--peer'], { detached: true, stdio: [file.fd, 'pipe', 'inherit'], env: {}, cwd: '/' })
     child.unref()
+    raiseAutogroup(child.pid)
     if (until === 'exit') {
       binding.executor?.kill('SIGKILL')
       binding.executor = child

@@ -1,7 +1,8 @@
-import { type ChildProcess, spawn } from 'node:child_process'
+import type { ChildProcess } from 'node:child_process'
 import { setImmediate } from 'node:timers/promises'
 import { childEnvironment } from '../cluster/connections/child-environment.ts'
 import type { Clock } from '../ports/clock.ts'
+import { spawnBelowAgent } from '../system/priority.ts'
 import { collect, followLines } from './process-output.ts'
 
 /** The time from SIGTERM to SIGKILL (spec postgres.md 1.13). pgBackRest needs this time to end the backup in the server. */
@@ -100,7 +101,7 @@ function start([program, ...args]: readonly string[], options: RunOptions, detac
   if (!program) return 'the command is empty'
   const output = options.inheritOutput ? 'inherit' : 'pipe'
   try {
-    return spawn(program, args, {
+    return spawnBelowAgent(program, args, {
       env: childEnvironment(process.env, options.env),
       detached,
       stdio: [

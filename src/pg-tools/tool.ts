@@ -1,8 +1,8 @@
-import { setPriority } from 'node:os'
 import { UNTRANSLATED } from '../cluster/connections/child-environment.ts'
 import { inOneLine } from '../cluster/text/values.ts'
 import { later } from '../cluster/time.ts'
 import { systemClock } from '../system/clock.ts'
+import { lowerToBackground } from '../system/priority.ts'
 import { runProcess, type Started } from './process.ts'
 
 export type ToolOutcome =
@@ -43,7 +43,7 @@ export async function runTool(argv: readonly string[], options: ToolOptions): Pr
   const started = (pid: number): Started => {
     group = pid
     options.onStarted?.(pid)
-    if (options.inBackground) trySetPriority(pid)
+    if (options.inBackground) lowerToBackground(pid)
     return { terminate, kill: () => signalGroup(pid, 'SIGKILL') }
   }
   // Ctrl-C ends matriarchctl at once. The tool must end too, or it could go on filling the disk for hours.
@@ -80,14 +80,6 @@ function signalGroup(pid: number | undefined, signal: NodeJS.Signals): void {
     if (pid !== undefined) process.kill(-pid, signal)
   } catch {
     // The process group has already ended.
-  }
-}
-
-function trySetPriority(pid: number): void {
-  try {
-    setPriority(pid, 10)
-  } catch {
-    // The process has already ended, or this user may not change its priority.
   }
 }
 

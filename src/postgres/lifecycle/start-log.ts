@@ -6,6 +6,7 @@ import type { Readable, Writable } from 'node:stream'
 import { text } from 'node:stream/consumers'
 import { childEnvironment } from '../../cluster/connections/child-environment.ts'
 import type { Clock } from '../../ports/clock.ts'
+import { lowerChild } from '../../system/priority.ts'
 import { readText } from '../files.ts'
 import { fatalLine } from './fatal-line.ts'
 
@@ -49,6 +50,7 @@ export class StartLog {
     relay.on('error', () => {})
     if (relay.pid === undefined) return launch('inherit')
     relay.unref()
+    lowerChild(relay.pid)
     this.#relay = relay
     this.#drained = new Promise((done) => relay.stdout.on('close', done).on('error', done))
     relay.stdout.setEncoding('utf8').on('data', (piece: string) => {

@@ -1,4 +1,4 @@
-import { type ChildProcess, spawn } from 'node:child_process'
+import type { ChildProcess } from 'node:child_process'
 import { join } from 'node:path'
 import type { Writable } from 'node:stream'
 import { serverEnvironment } from '../../cluster/connections/child-environment.ts'
@@ -7,6 +7,7 @@ import { elapsedMs } from '../../cluster/time.ts'
 import type { FollowRequest, LaunchRequest, StartOutcome } from '../../ports/postgres.ts'
 import type { PendingRestart } from '../../ports/postgres-settings.ts'
 import type { Upstream } from '../../ports/upstream.ts'
+import { spawnBelowAgent } from '../../system/priority.ts'
 import { withDataDirectory } from '../configuration/standby-names-file.ts'
 import type { Listening } from '../connection/local-address.ts'
 import type { SqlSessions } from '../connection/sql-sessions.ts'
@@ -220,7 +221,7 @@ function spawnDetached(
     try {
       const inherited = ['ignore', 'inherit', stderr, ...dataLockDescriptors(dataDir)] as const
       const child = withDataDirectory(dataDir, inherited, (stdio) =>
-        spawn(program, argv, { env, detached: true, stdio }),
+        spawnBelowAgent(program, argv, { env, detached: true, stdio }),
       )
       child.once('error', (error) => resolve(error.message))
       child.once('spawn', () => resolve(child))

@@ -1,8 +1,9 @@
-import { type ChildProcess, spawn } from 'node:child_process'
+import type { ChildProcess } from 'node:child_process'
 import { scriptEnvironment } from '../../cluster/connections/child-environment.ts'
 import type { Role } from '../../cluster/instance.ts'
 import type { Log } from '../../ports/log.ts'
 import type { CallbackName, Callbacks } from '../../ports/postgres.ts'
+import { spawnBelowAgent } from '../../system/priority.ts'
 import type { Context } from '../context.ts'
 import { errorText } from '../files.ts'
 import { killTree, type ProcessIdentity, processStat, signalProcess } from '../processes/process-table.ts'
@@ -75,7 +76,10 @@ class CallbackSlot {
       this.#log.error(`Failed to start the callback ${argv.join(' ')}: ${errorText(error)}`)
     let child: ChildProcess
     try {
-      child = spawn(program, args, { env: scriptEnvironment(process.env), stdio: ['ignore', 'inherit', 'inherit'] })
+      child = spawnBelowAgent(program, args, {
+        env: scriptEnvironment(process.env),
+        stdio: ['ignore', 'inherit', 'inherit'],
+      })
     } catch (error) {
       failed(error)
       return
