@@ -38,6 +38,7 @@ const INTERRUPTIONS = ['src/agent/interrupted-data-changes', 'src/ctl/hosts/cert
 /** Some cases of these files need root or another program. Those cases skip in the default tier, and the files run again with `--servers`. */
 export const WITH_TOOLS = [
   'src/agent/generate',
+  'src/agent/locked-code',
   'src/agent/systemd',
   'src/config/yaml/yaml',
   'src/config/yaml/yaml-print',
