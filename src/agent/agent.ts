@@ -155,6 +155,7 @@ export class Agent {
       log: log.log('agent'),
     })
     this.#checkups = new Checkups({
+      lockRefusal: parts.lockRefusal,
       ha: this.#ha,
       ask: peers.ask,
       config: () => settings.config,

@@ -14,13 +14,16 @@ import type { Log } from '../ports/log.ts'
 import { passwordFileProblem } from '../postgres/connection/password-file.ts'
 import { createPostgres } from '../postgres/postgres.ts'
 import { systemClock } from '../system/clock.ts'
+import { outranksChildren } from '../system/priority.ts'
 import { systemRandom } from '../system/random.ts'
 import { Agent } from './agent.ts'
 import { guardFor, watchdogFor } from './guard.ts'
 import { CycleJournal } from './journal.ts'
 import { JournalFiles } from './journal-files.ts'
+import { lockCode } from './locked-code.ts'
 import { MemberPeers } from './member-peers.ts'
 import type { AgentParts } from './parts.ts'
+import { missingProtections } from './protections.ts'
 import { AgentRaftHost } from './raft-host.ts'
 import { type ConfigOrigin, SettingsSource } from './settings-source.ts'
 import { serviceState } from './systemd.ts'
@@ -80,6 +83,9 @@ export async function assemble(
   }
   const passwords = await passwordFileProblem(config.postgresql.pgpass)
   if (passwords !== null) return { kind: 'problems', problems: [problem('postgresql.pgpass', passwords)] }
+  const lockRefusal = await lockCode()
+  for (const { text, todo } of missingProtections({ outranksServer: outranksChildren(), lockRefusal }))
+    log.log('agent').info(`Note: ${text}. ${todo}`)
   const peers = new MemberPeers(config, { clock, log: log.log('ha') })
   const service = serviceState(process.env, clock, log.log('agent'))
   let agent: Agent | null = null
@@ -133,6 +139,7 @@ export async function assemble(
     timeGuard: guard.timeGuard,
     newStrike: guard.newStrike,
     leaveGuard: guard.leave,
+    lockRefusal,
     serve: (control) => new RestServer({ control, clock, log: log.log('api') }, settings.config.restapi),
     journal: await openJournal(config, clock, log),
     service,

@@ -17,7 +17,6 @@ import { assemble } from './assemble.ts'
 import { firstDynamic } from './first-dynamic.ts'
 import { hasGuard } from './guard.ts'
 import { oldServer } from './installed-postgres.ts'
-import { lockCode } from './locked-code.ts'
 import { type ConfigOrigin, place, tellProblems } from './settings-source.ts'
 import { survivor } from './survival.ts'
 
@@ -171,7 +170,6 @@ async function start(
   const survive = survivor(log.log('agent'), () => systemClock.now())
   process.on('uncaughtException', survive)
   process.on('unhandledRejection', survive)
-  await lockCode()
   const exit = await agent.run().catch((error: unknown) => {
     log.log('agent').critical(`The agent ends: ${errorText(error)}`)
     return 1

@@ -19,6 +19,8 @@ import type { ServiceState } from './systemd.ts'
 
 /** The real adapters that one agent is made of. */
 export interface AgentParts {
+  /** Why the agent's code is not locked in memory, or `null` if it is. */
+  readonly lockRefusal: string | null
   readonly settings: SettingsSource
   readonly configPath: string | null
   readonly clock: Clock

@@ -62,6 +62,10 @@ export function lowerToBackground(pid: number): void {
   lowerTree(pid, Math.min(LOWEST_NICE, Math.max(0, childNice ?? 0) + 10))
 }
 
+export function outranksChildren(): boolean {
+  return childNice !== null && getPriority() < childNice
+}
+
 /** Whether the agent gets a CPU before this process, or `null` if the process is gone. */
 export function outranks(pid: number): boolean | null {
   const nice = niceOf(pid)

@@ -23,8 +23,10 @@ import { accessFileFaults, parameterFileFaults } from '../../postgres/monitoring
 import type { LocalPostgres } from '../../postgres/postgres.ts'
 import { UpstreamQuestions } from '../../postgres/rewind/source.ts'
 import { Commands } from '../../postgres/tools/command-runner.ts'
+import { outranks } from '../../system/priority.ts'
 import { hasGuard } from '../guard.ts'
 import { Host } from '../host.ts'
+import { missingProtections } from '../protections.ts'
 import { PeerPorts } from './peer-ports.ts'
 
 /** A login costs the agent some 10 ms of CPU, so this pause per database keeps the checkup near 0.1 % with any number of databases. */
@@ -38,6 +40,7 @@ interface Parts {
   readonly server: LocalPostgres
   /** Starts a cycle, which publishes the member key. */
   readonly wake: () => void
+  readonly lockRefusal: string | null
   readonly runTask: RunTask
   readonly signal: AbortSignal
 }
@@ -167,12 +170,14 @@ export class Checkups {
   }
 
   async #latentFaults(): Promise<readonly LatentFault[]> {
-    const { ha, config, server, signal } = this.#parts
+    const { ha, config, server, signal, lockRefusal } = this.#parts
+    const postmaster = server.ports.postgres.current()
+    const missing = missingProtections({ outranksServer: postmaster && outranks(postmaster.pid), lockRefusal })
     const { connector, superuserKeywords } = server.ports.sql
     const own = latentFaults(config(), (sql) =>
       askOnce({ connector, clock: ha.clock }, superuserKeywords, { sql, limitMs: ASK_MS }, signal),
     )
-    return (await Promise.all([own, this.#tryFutureLeaders()])).flat()
+    return [...(await Promise.all([own, this.#tryFutureLeaders()])).flat(), ...missing]
   }
 
   /**

@@ -62,7 +62,9 @@ async function finds(...expected: readonly string[]): Promise<number | null> {
     const result = await doctor(cluster)
     const patterns = expected.map((one) => new RegExp(`^${one}`))
     const missing = patterns.filter((pattern) => !result.said.some((one) => pattern.test(one)))
-    const extra = result.said.filter((one) => !patterns.some((pattern) => pattern.test(one)))
+    // These notes depend on the limits under which the tests run.
+    const allowed = [...patterns, /^agent_(priority|pageable) /]
+    const extra = result.said.filter((one) => !allowed.some((pattern) => pattern.test(one)))
     assert.deepEqual({ missing, extra }, { missing: [], extra: [] })
     return result
   })
