@@ -26,6 +26,7 @@ import type { AgentParts } from './parts.ts'
 import { missingProtections } from './protections.ts'
 import { AgentRaftHost } from './raft-host.ts'
 import { type ConfigOrigin, SettingsSource } from './settings-source.ts'
+import { withStarvation } from './starvation.ts'
 import { serviceState } from './systemd.ts'
 
 const WATCHDOG_UNSUPPORTED = 'The mode is required, but the agent cannot use a watchdog on this platform.'
@@ -46,15 +47,15 @@ export async function assemble(
   origin: ConfigOrigin,
   minimumTiming: Timing,
 ): Promise<Assembled> {
-  const clock = systemClock
   const random = systemRandom
   const log = createLogging(EARLY_LOG, {
-    wallMs: () => clock.wallMs(),
+    wallMs: () => systemClock.wallMs(),
     pid: process.pid,
     fileMode: 0o666 & ~process.umask(),
   })
   const logging = await log.reconfigure(config.log)
   if (logging.kind === 'broken') return { kind: 'problems', problems: [problem('log', logging.reason)] }
+  const clock = withStarvation(systemClock, log.log('agent'))
   const problems = new MemberProblems()
   const settings = new SettingsSource(config, local, origin, minimumTiming, { log: log.log('config'), problems })
   const { ttl, loopWait, retryTimeout } = config.timing

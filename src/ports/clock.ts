@@ -6,6 +6,8 @@ export interface Clock {
   now(): Instant
   /** Wall clock in milliseconds since 1970: for printing and for `scheduled_at`, never for a deadline. */
   wallMs(): number
+  /** For how long since that moment this process could not run. Only the agent's clock measures it. */
+  starvedMs?(since: Instant): number
   /** Resolves after `ms`, or as soon as the signal aborts; never rejects. */
   sleep(ms: number, signal: AbortSignal): Promise<void>
   /** A signal that aborts at `deadline`, or as soon as `parent` does. Call `done` to free its timer. */

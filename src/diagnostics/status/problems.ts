@@ -316,8 +316,11 @@ function withoutStore({ name, report }: HeardMember, facts: ClusterFacts): Found
   if (storeHeardMsAgo === null || !(hearsStore(facts) || hasTellerDiskFault(facts)) || hearsStore(facts, name))
     return null
   const [action, step] = hasStall(report, 'disk_stalled')
-    ? (['repair', 'Repair its disk first: the embedded Raft cannot work without it'] as const)
-    : (['repair_network', 'Check the network between its host and the DCS'] as const)
+    ? ([
+        'repair',
+        `Repair its disk first${facts.raftGroup ? ': the embedded Raft cannot work without it' : ''}`,
+      ] as const)
+    : (['repair_network', 'Check the network between its host and the DCS, and its log for a starved agent'] as const)
   return {
     code: 'no_dcs',
     severity: 'error',

@@ -101,6 +101,8 @@ async function enrollOne(
   if (tookMs > roundTripMs) {
     // A slow enrollment is repeated once, because the first request may have had to open a TLS connection, which heartbeats then reuse.
     if (!isRepeated && !c.evidence.wasSlow(name, sentAt)) return enrollOne(c, { name, url }, timeoutMs, true)
+    if (tookMs - (c.clock.starvedMs?.(sentAt) ?? 0) <= roundTripMs)
+      return `${name}: its answer was read too late, because the agent of ${c.name} was starved of CPU or memory`
     // The time is rounded because the text goes into the member key, and each change of it is a DCS write.
     const shownMs = Math.ceil(c.evidence.noteRoundTrip(name, sentAt, c.clock.now()) / 10) * 10
     const limit = `the ${roundTripMs} ms that fast_failover_timeout ${judgedMs / 1000} allows`

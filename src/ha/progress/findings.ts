@@ -1,5 +1,5 @@
 import type { StallCause } from '../../cluster/reports/progress.ts'
-import { elapsedMs, type Instant, LONG_AGO } from '../../cluster/time.ts'
+import { elapsedMs, type Instant, LONG_AGO, later } from '../../cluster/time.ts'
 import type { ProbeState } from '../../ports/postgres-probes.ts'
 import { lastedMs, type Sample, type Signals, type Standstill, seenIn } from './signals.ts'
 
@@ -98,8 +98,9 @@ export function findStalls(signals: Signals, sample: Sample, peersFail: boolean)
   ].filter((finding) => finding !== null)
 }
 
-function diskStall({ io }: Signals, { at, disk }: Sample): StallSign | null {
-  if (io === null || lastedMs(io, at) < STALL_MS || disk.openSince === null || !isOverdue(disk, at)) return null
+function diskStall({ io }: Signals, { at, disk, starvedMs = 0 }: Sample): StallSign | null {
+  if (io === null || lastedMs(io, at) < STALL_MS || disk.openSince === null || !isOverdue(disk, later(at, -starvedMs)))
+    return null
   const test = disk.last?.kind === 'failed' ? `fails: ${disk.last.reason}` : 'hangs'
   // A test write that has passed counts as progress, so the stall then begins with the test write that is overdue.
   const since = disk.settledAt > io.since ? disk.openSince : io.since

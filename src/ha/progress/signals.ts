@@ -12,6 +12,8 @@ export interface Sample extends ProbeReadings {
   readonly answer: ObservationOutcome | null
   /** The leader's WAL position, as the leader has published it. */
   readonly leaderLsn: Lsn
+  /** For how long the agent itself could not run during the open test write. That time is not the disk's. */
+  readonly starvedMs?: number
 }
 
 /** Work is waiting, and the position that should advance has stayed at `mark` since the wait began. */

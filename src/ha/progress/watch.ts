@@ -151,7 +151,15 @@ export async function watchProgress(
   if (readings === null || signal.aborted) return
   const { view } = memory.store
   const isPrimary = postgres.role === 'primary'
-  const sample: Sample = { ...readings, askedAt, answer, isPrimary, leaderLsn: view?.status.lastLsn ?? ZERO_LSN }
+  const starvedMs = c.clock.starvedMs?.(readings.disk.openSince ?? readings.at) ?? 0
+  const sample: Sample = {
+    ...readings,
+    starvedMs,
+    askedAt,
+    answer,
+    isPrimary,
+    leaderLsn: view?.status.lastLsn ?? ZERO_LSN,
+  }
   let signals = nextSignals(memory.progress.signals, sample)
   if (needsDiskProbe(signals, sample)) probes.testDisk()
   let peersFail: boolean | null = null
@@ -192,6 +200,8 @@ export async function testDiskDuringOutage(c: Reporter & Pick<Cycle, 'signal'>):
   const after = probes.read()
   if (signal.aborted || after?.disk.settledAt !== before.disk.settledAt || !probes.isDiskTestPending()) return
   const since = before.disk.openSince ?? before.at
+  // A starved agent is late to run the test write, and to see its end.
+  if (elapsedMs(since, after.at) - (clock.starvedMs?.(since) ?? 0) < DISK_HUNG_AFTER_MS / 2) return
   const detail = 'a test write to the disk hangs'
   report(c, [...memory.progress.stalls, { cause: 'disk_stalled', since, confirmed: true, detail }], after.at)
 }

@@ -173,6 +173,7 @@ class PgConnection implements SqlConnection {
   async #tryHosts(keywords: ConnectionKeywords, signal: AbortSignal): Promise<Unreachable | null> {
     const found = await connectionAttempts(keywords, this.#shared.refusesTls)
     if (found.kind === 'impossible') return { kind: 'unreachable', reason: found.reason }
+    if (signal.aborted) return { kind: 'unreachable', reason: 'no connection in time' }
     let failure: Unreachable = { kind: 'unreachable', reason: 'no host to connect to' }
     for (const host of found.hosts) {
       if (signal.aborted) break

@@ -2,6 +2,10 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { MemberProblems } from '../../cluster/reports/member-problem.ts'
 import type { Instant } from '../../cluster/time.ts'
+import { later } from '../../cluster/time.ts'
+import { budgetOf } from '../../ports/clock.ts'
+import { systemClock } from '../../system/clock.ts'
+import { sqlConnector } from './connection.ts'
 import { Logins, loginFault } from './logins.ts'
 
 test('a failed login is blamed on the server itself only if its shared memory is lost or its data files are missing or damaged', () => {
@@ -41,4 +45,11 @@ test('a login error without a SQLSTATE, such as a TLS error, is reported once it
   assert.equal(logins.failure?.fault, 'other')
   logins.note(null)
   assert.deepEqual([problems.list, logins.failure], [[], null])
+})
+
+test('a login whose time is over before its first attempt is a timeout, and no fault of the credentials', async () => {
+  const late = { ...systemClock, now: () => later(systemClock.now(), -60_000) }
+  const connection = sqlConnector(late).connection({ host: '/nonexistent', connect_timeout: '3' })
+  const failure = await connection.open(budgetOf(late, null, new AbortController().signal))
+  assert.deepEqual(failure, { kind: 'unreachable', reason: 'no connection in time' })
 })

@@ -69,7 +69,7 @@ function loudLines(member: Member): readonly string[] {
     .split('\n')
     .filter((line) => / (WARNING|ERROR|CRITICAL): |\[local\] (WARNING|ERROR|FATAL|PANIC): {2}/.test(line))
     .filter((line) => !line.endsWith('terminating connection due to administrator command'))
-    .filter((line) => !(overloaded() && line.includes('Loop time exceeded')))
+    .filter((line) => !(overloaded() && /Loop time exceeded|The agent was starved/.test(line)))
     .filter((line) => !(isRobbed() && / Request to server \S+ failed: timed out$/.test(line)))
     .map((line) => `${member.name}: ${line}`)
 }
