@@ -5,6 +5,8 @@ import { ZERO_LSN } from '../cluster/wal/lsn.ts'
 import type { ProbeReadings } from '../ports/postgres-probes.ts'
 import { enroll } from './fast-failover/enrollment.ts'
 import { Evidence } from './fast-failover/evidence.ts'
+import { extendLease } from './lock/lease.ts'
+import { renewWithinLease } from './lock/remaining-lease.ts'
 import { findStalls } from './progress/findings.ts'
 import { NO_SIGNALS } from './progress/signals.ts'
 import { isDiskStalled, testDiskDuringOutage } from './progress/watch.ts'
@@ -64,4 +66,36 @@ test('during a DCS outage, a starved agent does not take its late test write for
     return isDiskStalled(ha.memory)
   }
   assert.deepEqual([await blamesDisk(2600), await blamesDisk(100)], [false, true])
+})
+
+/** Retries with this much left of a lease of 30 s, whose fence fires 1 s before its end. */
+async function retry(scene: Scene, leftMs: number): Promise<{ isRenewed: boolean; tookMs: number; gainedMs: number }> {
+  const { ha, nowMs } = scene
+  const until = later(ha.clock.now(), leftMs)
+  extendLease(ha.memory, until, 30_000)
+  ha.clock.deadline = (at) => ({
+    signal: Object.defineProperty(new AbortController().signal, 'aborted', { get: () => scene.nowMs >= at }),
+    done: () => {},
+  })
+  const isRenewed = await renewWithinLease({ ...ha, signal, fence: { ...ha.fence, firesAt: later(until, -1000) } })
+  return { isRenewed, tookMs: scene.nowMs - nowMs, gainedMs: ha.memory.lease.until - until }
+}
+
+test('a starved primary whose time for retries is over asks the DCS again, unless its fence is due', async () => {
+  assert.equal((await retry(starvedFor(20_000), 5000)).isRenewed, true)
+  assert.equal((await retry(starvedFor(20_000), 1000)).isRenewed, false)
+  assert.equal((await retry(starvedFor(0), 5000)).isRenewed, false)
+})
+
+test('if the DCS stays away, that attempt takes a quarter of the time until the fence fires, and the lease is no longer', async () => {
+  const scene = starvedFor(20_000)
+  scene.answers.load = 'unknown'
+  assert.deepEqual(await retry(scene, 5000), { isRenewed: false, tookMs: 1000, gainedMs: 0 })
+})
+
+test('a starved primary does not ask again after the DCS has refused its renewal', async () => {
+  const scene = starvedFor(20_000)
+  scene.answers.renew = 'refused'
+  assert.equal((await retry(scene, 10_000)).isRenewed, false)
+  assert.equal(scene.calls.filter((call) => call.startsWith('renew')).length, 1)
 })

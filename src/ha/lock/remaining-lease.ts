@@ -13,6 +13,12 @@ const SHUTDOWN_SHARE = 0.25
  */
 const BEFORE_FENCE_MS = 3000
 const PAUSE_MS = 250
+/** After the agent could not run for this long, a timeout is no evidence against the DCS. */
+const STARVED_MS = 1000
+/** The last attempt of a starved agent takes this share of the time until the fence fires, and leaves the rest to the shutdown. */
+const LAST_ATTEMPT = { share: 0.25, maxMs: 2000 }
+
+type Renewer = StoreReader & Pick<Cycle, 'signal' | 'fence' | 'log'>
 
 /**
  * How much longer a primary may wait for the DCS before it begins to shut down.
@@ -24,14 +30,29 @@ export function timeToRetryMs({ until, termMs }: OwnLease, firesAt: Instant | nu
   return Math.max(0, Math.min(...limits.map((limit) => elapsedMs(now, limit))))
 }
 
+/** How long a primary may still ask the DCS when its time for retries has passed while it could not run. */
+function lastAttemptMs({ until }: OwnLease, firesAt: Instant | null, now: Instant, starvedMs: number): number {
+  if (firesAt === null || starvedMs < STARVED_MS) return 0
+  const leftMs = Math.min(elapsedMs(now, until), elapsedMs(now, firesAt))
+  return Math.max(0, Math.min(LAST_ATTEMPT.maxMs, leftMs * LAST_ATTEMPT.share))
+}
+
 /**
  * Tries to renew the lock for as long as the lease allows. All attempts run in this cycle and under one deadline, because another cycle
- * could wait for `retry_timeout` several times.
+ * could wait for `retry_timeout` several times. A starved agent then gets one more short attempt.
  * @returns whether the lock was renewed
  */
-export async function renewWithinLease(c: StoreReader & Pick<Cycle, 'signal' | 'fence' | 'log'>): Promise<boolean> {
+export async function renewWithinLease(c: Renewer): Promise<boolean> {
+  const { clock, memory, fence } = c
+  if (await renewFor(c, timeToRetryMs(memory.lease, fence.firesAt ?? null, clock.now()))) return true
+  // A refusal by the DCS has ended the lease, so no attempt follows it.
+  const { lease } = memory
+  const starvedMs = clock.starvedMs?.(later(lease.until, -lease.termMs)) ?? 0
+  return renewFor(c, lastAttemptMs(lease, fence.firesAt ?? null, clock.now(), starvedMs))
+}
+
+async function renewFor(c: Renewer, limitMs: number): Promise<boolean> {
   const { clock, log } = c
-  const limitMs = timeToRetryMs(c.memory.lease, c.fence.firesAt ?? null, clock.now())
   if (limitMs === 0) return false
   log.warning(
     `The lease is still valid: staying primary and retrying the DCS for up to ${(limitMs / 1000).toFixed(1)} s`,
