@@ -210,6 +210,7 @@ Resources:
       HealthyThresholdCount: 2
       UnhealthyThresholdCount: 2
 
+  # Both groups list all members. The health checks /primary and /replica decide which of them get connections.
   ReplicaTargets:
     Type: AWS::ElasticLoadBalancingV2::TargetGroup
     Properties:
@@ -258,7 +259,8 @@ Resources:
           SubnetId: {Ref: !Sub 'Subnet${Member}'}
           GroupSet: [!Ref MemberFirewall]
 
-      # An instance finds its volume by tag and zone, so you can give it another one.
+      # An instance finds its volume by tag and zone, so you can give it another one. Among several, it takes the one that this stack created.
+      # It formats the volume only if blkid finds nothing on it, and it has no backup superblock of ext4.
       Volume${Member}:
         Type: AWS::EC2::Volume
         DeletionPolicy: Retain
@@ -287,6 +289,8 @@ Resources:
             LaunchTemplateId: {Ref: !Sub 'Launch${Member}'}
             Version: {Fn::GetAtt: [!Sub 'Launch${Member}', LatestVersionNumber]}
 
+      # The service matriarch-aws installs the packages once. At each boot it mounts the volume, which also holds /etc/matriarch and
+      # /var/lib/matriarch, and starts the agent. It repeats a failed step every 10 s. In a new cluster, db1 then sets up the backups.
       Launch${Member}:
         Type: AWS::EC2::LaunchTemplate
         Properties:

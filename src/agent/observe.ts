@@ -69,6 +69,7 @@ export async function observe(argv: readonly string[]): Promise<number> {
   const first = effectiveConfig({ local: loaded.local, dynamic: {}, previous: null, place: place() })
   if (first.kind === 'broken') return refuse(first.problems.map(printProblem).join('\n'))
   const { config } = first
+  // Patroni's Raft has another protocol than ours, so the cluster's keys cannot be read.
   if (config.store.kind === 'raft') return refuse(ON_RAFT)
   const patroniPort = parseListen(config.restapi.listen)?.port ?? 0
   const port = options.port ?? patroniPort + PORT_OFFSET

@@ -22,6 +22,7 @@ export type AnyService =
   | (Transport & { readonly agent: WaitingAgent })
   | (Service<ReadingControl> & Pick<ReadOnlySite, 'routes'>)
 
+/** An observer changes nothing, so it answers any other method with 405. */
 const READS = ['GET', 'HEAD', 'OPTIONS']
 const READ_ONLY = 'This is an observer: it changes nothing. Use patronictl, or the REST API of Patroni.'
 

@@ -75,6 +75,7 @@ function conditions(picture: Picture, query: Target['query']): Conditions {
     // A new leader holds the lock for some time before its server takes writes.
     const leader = !query.has('writable') || isWritable(picture)
     return {
+      // In an upgrade with a second cluster, only the active one passes `/primary`, so a load balancer follows the cutover.
       primary: leader && status.isClosed !== true && status.awaitsStandbys !== true,
       standbyLeader: false,
       leader,

@@ -329,6 +329,7 @@ export class BackupScheduler implements BackupApi {
     const isStuck = facts.replayedLsn !== null && facts.replayedLsn <= (repository.backups.at(-1)?.stopLsn ?? 0)
     const isOwn = isStandbys ? facts.tests && !isStuck : facts.leads
     if (isOwn && type !== null && ordered !== 'test' && !(this.#isExternal(plan) && ordered === null)) {
+      // No backup is taken until `archive_mode` is in effect, because it could not be restored without its WAL.
       if (facts.leads && this.#parts.facts().archiving === null) return this.#failed('look', NOT_ARCHIVING)
       begin(type)
       log.info(`${WORDS[type]} begins`)
@@ -424,7 +425,7 @@ export class BackupScheduler implements BackupApi {
 
   /**
    * @param withWal false for requested work, which should not wait for the listing of a large archive
-   * @returns `null` if the repository cannot be used. The reason has then been reported
+   * @returns `null` if the repository is unreadable or another cluster's. The reason has then been reported, and the recovery window is unknown
    */
   async #list(tool: BackupTool, facts: BackupFacts, signal: AbortSignal, withWal = true): Promise<Repository | null> {
     const { clock, log, problems } = this.#parts

@@ -55,7 +55,10 @@ export const TASKS = {
     problem: 'file_unloadable',
     logsProblem: true,
   },
-  /** The delay keeps this load off a new primary, which has little in its buffers anyway. */
+  /**
+   * A standby asks the primary's agent for its hot blocks this often. The delay keeps this load off a new primary, which has little in its buffers
+   * anyway.
+   */
   warming: { delayMs: 10_000, everyMs: MINUTE },
   citusNodes: {},
   logicalUpgrade: { problem: 'upgrade_unfollowed' },

@@ -1,7 +1,8 @@
 export const OLDEST_MAJOR = 12
 
 /**
- * Decides whether a server is too old. The commands that call this function do not support older servers.
+ * Decides whether a server is too old. The agent, `init`, `adopt`, `--generate-config` and `--validate-config` then refuse before they change
+ * anything, so a running server keeps running.
  * @param subject the program, data directory or server that has this version
  * @param version as PostgreSQL prints it: `9.6`, `11.22`, `18beta1`
  * @returns the reason and the remedy; `null`: the version is supported, or unknown

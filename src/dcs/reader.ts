@@ -7,8 +7,8 @@ type ReaderOutcome =
   | { readonly kind: 'problems'; readonly problems: readonly Problem[] }
 
 /**
- * Makes a client of the DCS without the methods that write. It connects only in `start`, which takes no lease, registers no service and creates
- * no path.
+ * Makes a client of the DCS without the methods that write. It connects only in `start`, which takes no lease, registers no service and creates no
+ * path. ZooKeeper gives even a reader a session, but that creates no node.
  */
 export function selectReader(
   config: StoreConfig,

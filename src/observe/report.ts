@@ -9,6 +9,7 @@ import { CAUSES, type Cause, type LeaderChange, type Measured } from './record.t
 
 /** Observers notice the same change of leader within this time of each other. */
 const SAME_CHANGE_MS = 10_000
+/** The report lists this many of the longest heartbeat silences. */
 const SILENCES_SHOWN = 5
 
 /** This is one observer's answer to `GET /report/member`. */
@@ -36,6 +37,7 @@ export type Report = {
   readonly scope: string
   readonly at: string
   readonly reported_by: string
+  /** How long each observer has run, and its gaps without heartbeats or the DCS. With `missing_observers`, this shows what may have gone unseen. */
   readonly observers: readonly {
     readonly member: string
     readonly running_seconds: number
@@ -68,6 +70,7 @@ export type Report = {
     readonly detected_sooner_seconds: number | null
   }[]
   readonly migration: {
+    /** The same blockers that `matriarchctl migrate` checks. */
     readonly blockers: readonly string[]
     readonly differences: readonly string[]
     /** What would break at the first start of the agent, or at a change of leader. The codes are those of `doctor`. */
@@ -77,6 +80,7 @@ export type Report = {
       readonly remedy: string
       readonly members: readonly string[]
     }[]
+    /** Warnings about the configuration file, and the behaviour that it would turn on in an agent. */
     readonly changes: readonly { readonly text: string; readonly members: readonly string[] }[]
   }
 }

@@ -113,7 +113,10 @@ function readTestimony(reply: MemberReply, name: string, scope: string): Testimo
   }
 }
 
-/** The `patroni_` metrics are left out, because Patroni serves them and a second source would count each member twice. */
+/**
+ * The `patroni_` metrics are left out, because Patroni serves them and a second source would count each member twice. The agent's `matriarch_`
+ * metrics, such as those of disks, slots and synchronous standbys, are served beside the observer's own.
+ */
 async function metrics({ recorder, ports }: Watch, call: ReadingCall): Promise<ReturnType<typeof text>> {
   const look = await call.observer.recent(call.status, PATIENCE_MS)
   const { silences, heartbeatMs, dcsGapMs } = recorder.measured(ports.clock.now())

@@ -13,7 +13,7 @@ import { Recorder } from './record.ts'
 
 const READ_EVERY_MS = 1000
 const READ_LIMIT_MS = 3000
-/** Observers exchange heartbeats as often as agents would with a peer lease of one second. */
+/** Observers exchange heartbeats as often as agents would with a peer lease of one second: five times a second. */
 const { intervalMs: HEARTBEAT_MS } = peerTiming(1000)
 const HEARTBEAT_LIMIT_MS = 1000
 

@@ -82,6 +82,7 @@ export function memberFile(cluster: NewCluster, { name, address }: Host, hasLoca
           size_memory: true,
           // Otherwise a new copy first waits minutes for a spread checkpoint, while the cluster lacks that member.
           basebackup: { checkpoint: 'fast' },
+          // `lc_messages` is C, because `status` can explain a failed start only from an untranslated log.
           parameters: { max_connections: 200, password_encryption: 'scram-sha-256', lc_messages: 'C' },
           pg_hba: accessRules(cluster),
         },

@@ -70,7 +70,10 @@ interface Round {
   readonly ended: Promise<boolean>
 }
 
-/** Implements `warm_standbys`. It runs beside the HA cycle, and neither the cycle nor a shutdown ever waits for it. */
+/**
+ * Implements `warm_standbys`. It runs beside the HA cycle, and neither the cycle nor a shutdown ever waits for it. Without it a standby caches only
+ * what replay and its own readers touch, and has to read the rest after its promotion, which is slow on a cloud volume.
+ */
 export class Warming implements WarmingApi {
   readonly #parts: Parts
   readonly #buffers: BufferList

@@ -257,7 +257,10 @@ export class InPlaceUpgrade {
     }
   }
 
-  /** Runs beside the cycle, which goes on managing the primary. */
+  /**
+   * Runs beside the cycle, which goes on managing the primary. So a failed check causes no downtime. If `pg_upgrade --check` cannot log in as the
+   * superuser, that is only logged as a warning.
+   */
   async #prepare(record: InPlaceRecord): Promise<void> {
     const { ha, server, log, signal } = this.#parts
     this.#isPreparing = true

@@ -15,7 +15,7 @@ export class Programs {
     this.#log = log
   }
 
-  /** Tries the configured binaries first. Throws if this host has none of that version. */
+  /** Tries `postgresql.bin_dir`, the upgrade's `--bin-dir`, and then the packages' paths. Throws if this host has none of that version. */
   async find({ major, binDir }: Generation, signal: AbortSignal): Promise<Installation> {
     const own = this.#settings.configuredBinDir
     const configured = own === '' ? (process.env['PATH'] ?? '').split(delimiter) : [own]

@@ -59,8 +59,9 @@ export function dueBackup(
 export const ELSEWHERE_MS = 12 * 3_600_000
 
 /**
- * Whether a replica should make the backup that is due. The leader and the replica decide from the same repository, so only one of them starts
- * it. The leader still makes the first backup, an overdue one, and one that is due because of a failed restore test or a gap in the archive.
+ * Whether a replica should make the backup that is due. Only WAL-G allows that, because pgBackRest must also read the primary's files. The leader
+ * and the replica decide from the same repository, so only one of them starts it. The leader still makes the first backup, a requested or overdue
+ * one, and one that is due because of a failed restore test or a gap in the archive.
  */
 export function isLeftToStandby(plan: BackupPlan, repository: Repository, nowMs: number): boolean {
   const { backups } = repository
@@ -69,7 +70,10 @@ export function isLeftToStandby(plan: BackupPlan, repository: Repository, nowMs:
   return isDue(nowMs) && !isDue(nowMs - ELSEWHERE_MS)
 }
 
-/** The backup that is due to replace one that cannot be restored, or to begin a new recovery window after a gap in the WAL archive. */
+/**
+ * The backup that is due to replace one that cannot be restored, or to begin a new recovery window after a gap in the WAL archive. After a gap an
+ * incremental backup is enough. If the newest backup has failed its test or lacks its own WAL, only a full one helps.
+ */
 function dueRepair(all: readonly Backup[], wal: WalVerdict | null): Extract<Due, { kind: 'backup' }> | null {
   const backups = all.filter(({ isInOtherRepository }) => !isInOtherRepository)
   const newest = backups.at(-1)

@@ -16,7 +16,10 @@ function damagedSegment(backup: Backup): string | null {
   return segmentBytes !== null && segmentStart(name, segmentBytes) >= backup.stopLsn ? name : null
 }
 
-/** Returns the segments that the repository lists but that a restore test could not replay. */
+/**
+ * Returns the segments that the repository lists but that a restore test could not replay. The recovery window treats them as gaps. A listing cannot
+ * show that a compressed segment is truncated or corrupt.
+ */
 export function damagedSegments(backups: readonly Backup[]): readonly string[] {
   return backups.flatMap((backup) => damagedSegment(backup) ?? [])
 }

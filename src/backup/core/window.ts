@@ -3,6 +3,8 @@
  *
  * Invariant: a time is in the window only if a sound backup (see `soundBackups`) ended before it, the archive has every segment from the start of
  * that backup to a later commit, and each of those segments is of the timeline that PostgreSQL reads it from.
+ *
+ * test/acceptance/long/recovery-window.test.ts compares the window with real restores, after changes of primary and archive failures.
  */
 
 import { type Lsn, lsn } from '../../cluster/wal/lsn.ts'

@@ -32,7 +32,11 @@ export interface Trial {
 /** Version 2.41 added annotations, in which the results of restore tests are stored. */
 const OLDEST_MINOR = 41
 
-/** @param stanzaIs whether the stanza has to exist. With `created`, this call creates a missing one */
+/**
+ * Finds what would make archiving fail on this member, such as a missing or old pgBackRest, a wrong secret, a directory that is not shared, or
+ * another cluster's stanza of the same name.
+ * @param stanzaIs whether the stanza has to exist. With `created`, this call creates a missing one
+ */
 export async function tryRepository(
   trial: Trial,
   stanzaIs: 'optional' | 'created' | 'required',

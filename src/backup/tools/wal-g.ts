@@ -40,7 +40,10 @@ const TESTS_FILE = 'matriarch-tests.json'
 const TESTS_MAX = 200
 /** The search for history files looks this many timelines ahead, because a promotion can skip timeline numbers. */
 const TIMELINES_AHEAD = 3
-/** WAL-G makes a full backup by itself after this many deltas. The number is high, because the schedule should decide that. */
+/**
+ * WAL-G makes a full backup by itself after this many deltas, which are its incremental backups. The number is high, because the schedule should
+ * decide that.
+ */
 const DELTAS_MAX = 1000
 /** A backup that was made on a replica has the replica's settings, which these values override. */
 const NO_REPLICA = { archive_cleanup_command: '', recovery_end_command: '', recovery_min_apply_delay: '0' }

@@ -33,7 +33,10 @@ export function setupObstacle({ number, view, settings }: Group): string | null 
     : null
 }
 
-/** Adds the backup settings to the dynamic configuration. Schedules and a retention that the user has chosen are kept. */
+/**
+ * Adds the backup settings to the dynamic configuration. Schedules and a retention that the user has chosen are kept. `archive_mode` is turned on,
+ * and `archive_command` and `restore_command` are replaced by those for pgBackRest.
+ */
 export function withBackups(dynamic: JsonObject, { storageId, file, stanza, replicasFromBackup }: Wanted): JsonObject {
   const section = isObject(dynamic['backup']) ? dynamic['backup'] : {}
   const command = commandWith(file).join(' ')

@@ -132,6 +132,7 @@ function reportText(report: JsonObject, nowMs: number, cluster: string): string 
     text(one['timeline']),
     testText(one),
   ]
+  // Backups from before a major upgrade get a table of their own, because `restore` and `recover` refuse them.
   const earlier = list(report['earlier_backups']).map((one) => [text(sectionOf(one, 'series')['version']), ...row(one)])
   const earlierTable = prettyTable(
     [{ header: 'PostgreSQL', align: 'right' }, ...columns],

@@ -126,6 +126,7 @@ async function cloneFrom(
   // The printed commands use sudo, because the reader may be root, who can neither log in by peer authentication nor run pg_ctl.
   const asOwner = `sudo -u ${ownUser()}`
   terminal.write(`${verdict}. ${asOwner} psql -h ${dataDir} -p ${port} -U ${user} -d postgres\n`)
+  // The copy runs without TLS, so the `hostssl` rules that came with the backup admit no client.
   const rules = join(dataDir, 'pg_hba.conf')
   if (/^\s*hostssl\s/m.test(await readFile(rules, 'utf8').catch(() => '')))
     terminal.write(

@@ -16,7 +16,10 @@ const TITLES: Readonly<Record<BackupToolName, string>> = { pgbackrest: 'pgBackRe
 const VERSION_LIMIT_MS = 30_000
 const ARCHIVE_COMMAND = `SELECT pg_catalog.current_setting('archive_command') WHERE pg_catalog.current_setting('archive_mode') <> 'off'`
 
-/** An in-place upgrade keeps `archive_command`, so its tool has to know the new version. */
+/**
+ * An in-place upgrade keeps `archive_command`, so its tool has to know the new version. Otherwise archiving would end with the upgrade. Only the
+ * tool on this host is checked.
+ */
 export async function checkArchiver(server: Server, major: number, signal: AbortSignal): Promise<readonly Finding[]> {
   const [row] = await server.rows(MAINTENANCE_DATABASE, ARCHIVE_COMMAND)
   const archiver = archiverIn(row?.[0] ?? '')

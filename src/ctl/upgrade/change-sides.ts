@@ -24,7 +24,11 @@ export interface ChangeOptions extends Waivers {
   readonly endsTransactions: boolean
 }
 
-/** Moves the clients between the cluster of the old version and that of the new one. The checks before the cutover do not affect clients. */
+/**
+ * Moves the clients between the cluster of the old version and that of the new one. The checks before the cutover do not affect clients. They show
+ * the last result of `upgrade verify`, and the relations that are not replicated. The printed waiting time ends when the target opens. The command
+ * then waits until each router has redirected its PgBouncer and reaches the target, and names one that does not.
+ */
 export async function changeSides(
   session: Session,
   scope: string,

@@ -14,7 +14,10 @@ import { type ClusterSide, openSide, openTree, recordOf } from './sides.ts'
 import { KNOWN_DIFFERENCE, localWriteTexts } from './status.ts'
 import { warnOfSetup } from './warnings.ts'
 
-/** Ends the upgrade on the new version: from then on there is no way back. The old cluster keeps its data, and goes on refusing clients. */
+/**
+ * Ends the upgrade on the new version. There is no way back then, so the last result of `upgrade verify` is shown first, and the user has to accept
+ * a known difference. The old cluster keeps its data, and goes on refusing clients.
+ */
 export async function finish(session: Session, scope: string, acceptsDifferences: boolean): Promise<void> {
   const record = await lastRecord(session, scope, 'new', async (known) => {
     const last = await withSide(session, known.peer, ({ server }) => lastVerification([server]))
@@ -38,7 +41,7 @@ export async function finish(session: Session, scope: string, acceptsDifferences
   )
 }
 
-/** Ends the upgrade on the old version, as if there had been none. */
+/** Ends the upgrade on the old version, as if there had been none. Writes that only the new cluster has cause a warning, not a refusal. */
 export async function abort(session: Session, scope: string): Promise<void> {
   const record = await lastRecord(session, scope, 'old', async (known) => {
     const { view } = (await readSnapshot(session, known.peer, null)).groups[0]

@@ -129,6 +129,7 @@ function strandedText(router: string): string {
   return `the router ${router} does not reach the REST port of the other cluster's leader`
 }
 
+/** What `upgrade status` prints: each database's lag, the differences in schema, roles and privileges, and the last result of `upgrade verify`. */
 export function statusText(scope: string, status: UpgradeStatus): string {
   const { record, followers: known, differences } = status
   const at = record.clients === 'old' ? scope : record.peer

@@ -42,7 +42,7 @@ async function serverSetup(session: Session, scope: string, group: Group): Promi
   }
 }
 
-/** Warns of pg_cron jobs that would still connect to the port of `left`, the cluster that clients leave. Each job stores its port. */
+/** Warns of pg_cron jobs whose `cron.job.nodeport` is still the port of `left`, the cluster that clients leave. */
 export async function warnOfJobs({ log }: Pick<Session, 'log'>, left: LeaderServer, next: LeaderServer): Promise<void> {
   const [from, to] = [Number(left.login.port), Number(next.login.port)]
   const sql = `SELECT current_setting('cron.database_name', true) WHERE current_setting('cron.use_background_workers', true) = 'off'`

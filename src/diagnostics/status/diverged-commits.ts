@@ -25,6 +25,7 @@ function unacknowledgedNote(wal: DivergedWal): Found {
   return { reason: 'diverged_commits', severity: 'note', text: divergedCommitsText(wal), ways }
 }
 
+/** The note names the directory in which the member saved the undone WAL before its rewind. */
 function undoneNotes(wal: DivergedWal, now: number): readonly Found[] {
   if (now - wal.found_at >= UNDONE_NOTE_MS) return []
   const count = `${wal.read_error === null ? '' : 'at least '}${wal.commits} ${wal.commits === 1 ? 'commit' : 'commits'}`

@@ -26,6 +26,7 @@ export function headStart(
   const delayMs = 2 * returnWaitMs(facts)
   if (position === null || lack === null) return null
   const rivals = withEveryCommit(facts, otherMembers(facts)).map((member) => member.name)
+  // The user's preferences come first, so a rival in a worse site or with a lower `failover_priority` gets no head start.
   const better = answers.find(
     (peer) =>
       peer.kind === 'reachable' &&

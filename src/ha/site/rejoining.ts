@@ -78,7 +78,8 @@ async function obstacleToNewCopy(c: Scope): Promise<string | null> {
 
 /**
  * Resets the WAL positions and the history in the DCS. The highest timeline ID stays reserved, and gaps of logical slots stay reported. If the
- * partner was upgraded, its system identifier becomes this cluster's.
+ * partner was upgraded, its system identifier goes into the key `initialize`. So a return to the old data needs `matriarchctl remove`, after which
+ * the first member that starts writes the old identifier again.
  */
 async function resetPositions(c: Scope): Promise<string | null> {
   const { timeline, logicalSlots } = c.view.status

@@ -30,6 +30,7 @@ export interface TimelineParts extends FetchParts, Pick<Context, 'settings' | 'l
 
 /** The number of cycles between two requests of a primary to the archive. */
 const PRIMARY_CYCLES = 3
+/** The number of cycles between two requests of a standby. */
 const STANDBY_CYCLES = 10
 const FILES_IN_ONE_LOOK = 8
 

@@ -124,7 +124,7 @@ export class ArchiveBacklog {
 
   /**
    * Runs during a promotion, and archives the WAL that the last primary may not have archived. This is not left to PostgreSQL's archiver, which
-   * would stop for good at a segment that the archive already has and refuses. Never throws.
+   * would stop for good at a segment that the archive already has and refuses. The promotion does not wait for it. Never throws.
    */
   async inherit(backlog: WalBacklog): Promise<void> {
     const { server } = this.#parts

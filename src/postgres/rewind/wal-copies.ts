@@ -33,6 +33,7 @@ const ARCHIVE_MS = 300_000
 /** One segment that the archive refuses must not hold up the others. */
 const FAILURES_IN_ONE_PASS = 3
 const FIRST_PAUSE_MS = 1000
+/** The copies are offered again after this pause at the latest, so that a repaired archive soon gets them. */
 const LONGEST_PAUSE_MS = 60_000
 /** The backlog is reported only after this time, because a working archive takes a few segments in less. */
 const REPORT_AFTER_MS = 10_000

@@ -22,7 +22,10 @@ export interface FailoverSlotFacts {
 /** `only-copy`: the slot is kept, and the leader has no record of it. */
 export type OwnSlotFate = 'keep' | 'only-copy' | 'drop'
 
-/** Whether the slot was created on this server when it was the primary. */
+/**
+ * Whether the slot was created on this server when it was the primary. Such a slot has `synced` false, and synchronization stays off while the agent
+ * keeps it.
+ */
 export function isOwnFailoverSlot({ type, failover, synced }: SlotFact): boolean {
   return type === 'logical' && failover && !synced
 }

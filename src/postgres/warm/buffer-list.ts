@@ -20,6 +20,7 @@ const COST_FACTOR = 100
 /** Standbys that ask at about the same time share a list. */
 const SHARED_MS = 30_000
 const URGENT_SHARED_MS = 1_000
+/** A failed scan, as without the library of pg_buffercache, is not repeated for this long. */
 const RETRY_MS = 300_000
 /** With fewer new buffers than this, the last list is reused. A scan writes some WAL, which an idle cluster should not do. */
 const FEW_BUFFERS = 256

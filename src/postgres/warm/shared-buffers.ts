@@ -10,6 +10,7 @@ import { type HotFile, runsOf } from './hot-blocks.ts'
  */
 
 const CALL_LIMIT_MS = 250
+/** One call loads at most this many blocks, usually 8 MB, so that it ends within its time limit. */
 const CALL_BLOCKS = 1024
 const CALL_RANGES = 128
 /** The short lock timeout makes a call of pg_prewarm give up on a lock that replay holds or waits for. */

@@ -11,13 +11,17 @@ export interface Installation {
   readonly release: string
 }
 
+/** Where the packages of Debian and Red Hat put the programs. */
 const FOLDERS: readonly ((major: number) => string)[] = [
   (major) => `/usr/lib/postgresql/${major}/bin`,
   (major) => `/usr/pgsql-${major}/bin`,
 ]
 const LIMIT_MS = 10_000
 
-/** @returns the installation of that version, or the folders that were searched in vain */
+/**
+ * A beta or a release candidate counts as its major version.
+ * @returns the installation of that version, or the folders that were searched in vain
+ */
 export async function findInstallation(
   major: number,
   given: string | null,

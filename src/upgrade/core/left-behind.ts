@@ -16,7 +16,8 @@ export interface Setup {
 }
 
 /**
- * Returns warnings about what the old cluster has and the new one lacks.
+ * Returns warnings about the backups, archiving, permanent slots, callbacks and `ALTER SYSTEM` settings that only the old cluster has. `upgrade
+ * status`, `switch` and `finish` print them.
  * @param file the configuration file of an old member. It is empty if this host has none
  */
 export function leftBehind(old: Setup, next: Setup, file: JsonObject): readonly string[] {

@@ -78,6 +78,10 @@ export function newMemberDocument(document: JsonObject, member: NewMember): Json
   }
 }
 
+/**
+ * The new cluster gets the limits that its version needs. From 18 on, that is a replication origin for each database. An upgrade to 19 doubles
+ * `max_locks_per_transaction`, and unlike an in-place upgrade also doubles a value that the user has set.
+ */
 function newDynamic({ dynamic: before, old, slots, parameters, from, to }: NewMember): JsonObject {
   const dynamic = needsMoreLocks(from, to) ? withDoubledLocks(before, 'any value') : before
   const { backup: _backup, pause: _pause, slots: _slots, upgrade_in_place: _inPlace, ...others } = dynamic

@@ -16,7 +16,7 @@ export function withUpgrade(document: JsonObject, record: UpgradeRecord): JsonOb
   }
 }
 
-/** Removes the settings of the upgrade. What the user has set, before or since, stays. */
+/** Removes the slots and the `wal_writer_delay` that `prepare` added, at `finish` or `abort`. What the user has set, before or since, stays. */
 export function withoutUpgradeSettings(document: JsonObject, record: UpgradeRecord): JsonObject {
   const own = Object.values(record.slots)
   const slots = Object.entries(sectionOf(document, 'slots')).filter(([name]) => !own.includes(name))

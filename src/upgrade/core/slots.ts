@@ -13,7 +13,10 @@ export function ofLostSlots({ consumers }: SourceFacts): readonly Finding[] {
   ]
 }
 
-/** Reports problems with the logical slots in advance, because pg_upgrade itself finds unread changes only after the primary has stopped. */
+/**
+ * Reports problems with the logical slots in advance, because pg_upgrade itself finds unread changes only after the primary has stopped. An idle
+ * slot that is read to its end causes only a warning. One that has unread changes, is invalid or could not be tested blocks the upgrade.
+ */
 export function ofCarriedSlots(slots: readonly SlotFacts[]): readonly Finding[] {
   return slots.map(({ name, database, state, reason }) => {
     const slot = `The logical slot ${name}`

@@ -64,7 +64,10 @@ const ABANDONED_MS = 10_000
 /** How open transactions are treated if the upgrade record does not say. */
 const PATIENCE: Patience = { waitMs: 1000, endsThem: false }
 const LOOK_LIMIT_MS = 5000
-/** The slots of a cluster that is closed to clients are advanced this often, because a slot without a reader retains all WAL. */
+/**
+ * The slots of a cluster that is closed to clients are advanced this often, because a slot without a reader retains all WAL. That WAL is decoded
+ * first, to find the writes of superusers.
+ */
 const SKIP_EVERY_MS = 60_000
 
 /**

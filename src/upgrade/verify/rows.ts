@@ -25,10 +25,11 @@ export interface RowReport {
 /** One statement reads 32 MB. */
 const PAGES_AT_ONCE = 4096
 /**
- * A table below this size is first compared without a lock, and once more with one if it differs. A larger table is locked at once, because
- * reading it twice costs more than a short wait of its writers.
+ * A table below this size is first compared without a lock, and once more with one if it differs. A larger table is locked at once, because reading
+ * it twice costs more than a short wait of its writers. The lock is in SHARE mode, so readers never wait for it.
  */
 const SMALL_BYTES = 64e6
+/** A difference is shown with at most this many keys. If thousands of rows differ, they share their buckets, and no key may be found. */
 const EXAMPLES_MAX = 3
 /** These errors mean that the subscriber lacks the schema, the table or a column. */
 const UNDEFINED = ['3F000', '42P01', '42703']

@@ -1,4 +1,5 @@
 ---
+# One unreachable host, a new server that has a database, or a wrong signature or certificate ends the run for all hosts.
 - name: Check all hosts before any of them changes
   ansible.builtin.import_tasks: check.yml
   check_mode: false

@@ -289,7 +289,10 @@ function handOver(facts: DrainFacts, from: Pod, candidates: readonly Pod[], reas
   return ready ? { kind: 'switchover', from: from.name, to: ready.name, reason } : waitForSlots(from, best)
 }
 
-/** Only a person may give up a logical slot, because its consumer then needs a new snapshot. */
+/**
+ * Only a person may give up a logical slot, because its consumer then needs a new snapshot. So the cluster's status names the slots, and the wait
+ * counts as a failure once the agent reports `slot_not_ready`.
+ */
 function waitForSlots(from: Pod, { name, unreadySlots = [], areSlotsOverdue = false }: Member): RolloutStep {
   const slots = `logical slot${unreadySlots.length > 1 ? 's' : ''} ${unreadySlots.join(', ')}`
   const command = `kubectl matriarch promote ${from.name.replace(/-\d+$/, '')} ${name} --allow-slot-loss`
