@@ -1,3 +1,5 @@
+# Only image is required. The chart refuses unknown values.
+
 # The image of the operator. Clusters get it too, unless settings.docker_image names another. docs/image.md says how to build it.
 # Set both, so that an upgrade of the operator replaces no pod of a cluster: docs/operator.md.
 image: ''

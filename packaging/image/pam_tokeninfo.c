@@ -5,9 +5,9 @@
  *
  * A login succeeds only if GET URL+token answers 200 with a JSON object in which FIELD is the user's name and each KEY has its VALUE.
  * Every other outcome refuses it. The reason goes to pam_error, which PostgreSQL logs and does not send to the client. No reason quotes
- * the URL or the answer: both can contain the token.
+ * the URL or the answer: both can contain the token. Each login asks the provider anew, and sends the token only once its certificate is verified.
  *
- * pam_exec cannot do this job, because it cuts a password to 511 bytes and most JWTs are longer.
+ * pam_exec cannot do this job, because it cuts a password to 511 bytes and most JWTs are longer, some by several kilobytes.
  */
 #include <curl/curl.h>
 #include <json-c/json.h>
@@ -28,6 +28,7 @@ struct answer {
   char text[MAX_ANSWER_BYTES + 1];
 };
 
+/* PostgreSQL logs the reason after "error from underlying PAM layer: OAuth:". */
 #define REFUSE(pam, ...) (pam_error(pam, "OAuth: " __VA_ARGS__), false)
 
 static size_t append(char *piece, size_t size, size_t count, void *target) {
@@ -97,7 +98,7 @@ static bool has_text(json_object *claims, const char *key, const char *wanted) {
          strcmp(json_object_get_string(value), wanted) == 0;
 }
 
-/* Some providers answer 200 for a token that has ended, and say so in the object. */
+/* Some providers answer 200 for a token that has ended, and say so in the object: `active` is false, or `exp` or `expires_in` has passed. */
 static bool has_ended(json_object *claims) {
   json_object *active = json_object_object_get(claims, "active");
   json_object *left = json_object_object_get(claims, "expires_in");

@@ -12,8 +12,8 @@ export interface PsqlRequest {
 }
 
 /**
- * The connection defaults are environment variables, so that any argument of psql overrides them. The history is off, because it would keep
- * passwords and the container's home is read-only.
+ * psql logs in through the Unix socket. The connection defaults are environment variables, so that any argument of psql overrides them. The history
+ * is off, because it would keep passwords and the container's home is read-only.
  */
 const SCRIPT =
   'PGHOST=/run/postgresql PGUSER="$PGUSER_SUPERUSER" PGDATABASE=postgres PSQL_HISTORY=/dev/null exec psql "$@"'

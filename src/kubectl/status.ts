@@ -64,7 +64,7 @@ function isDeposed(pod: JsonObject, pods: readonly JsonObject[]): boolean {
 }
 
 /**
- * Checks whether the status is out of date. Only the operator writes it, and the operator may be lost with a node.
+ * Checks for `status` and `ui` whether the status is out of date. Only the operator writes it, and the operator may be lost with a node.
  * @returns how the pods contradict the status, or `null` if they agree with it
  */
 export function whyStale(status: JsonObject, pods: readonly JsonObject[]): string | null {

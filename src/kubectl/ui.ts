@@ -13,7 +13,7 @@ interface Target {
   readonly namespace: string | null
 }
 
-/** Serves the page until the signal aborts. It calls kubectl, so it has the user's permissions and no others. */
+/** Serves the page on 127.0.0.1 until the signal aborts. It calls kubectl, so it has the user's permissions and no others. */
 export async function ui(
   flags: readonly string[],
   { port, operatorNamespace }: { readonly port: number; readonly operatorNamespace: string },

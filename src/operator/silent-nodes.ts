@@ -26,12 +26,16 @@ interface Deps {
   /** Whether the host of this address answers before the signal aborts. */
   readonly probe: (ip: string, signal: AbortSignal) => Promise<boolean>
   readonly isManaged: (pod: PlacedPod) => boolean
-  /** Called in each round in which a member's node does not answer, for at most `RECENT_ROUNDS`. */
+  /**
+   * Called in each round in which a member's node does not answer, for at most `RECENT_ROUNDS`. The first call comes 3 to 6 seconds after the loss.
+   * It only causes a reconcile, so that `Writable` does not stay true until the agents have failed over.
+   */
   readonly memberIsSilent: (pod: PlacedPod, isNews: boolean) => void
   /** Called once each time the node of a pooler pod stops answering. */
   readonly poolerIsLost: (pod: PlacedPod) => void
 }
 
+/** Each node is probed this often. One of its pods is tried first, and all of them only if that one does not answer. */
 const ROUND_MS = 2000
 /** The timeout covers one retransmission, which Linux sends 1 s after a lost SYN. */
 const PROBE_MS = 1500
@@ -150,7 +154,10 @@ export function placedPod(pod: JsonObject, cluster: string, pooler: string | nul
   }
 }
 
-/** A refused connection also shows that the host is up. */
+/**
+ * A refused connection also shows that the host is up. A sidecar proxy in the operator's pod accepts every connection, so with one no node is ever
+ * silent.
+ */
 export function probeHost(host: string, signal: AbortSignal, port = PORT): Promise<boolean> {
   return new Promise((resolve) => {
     const socket = connect({ host, port, signal })

@@ -7,14 +7,14 @@ export interface Bundle {
   /** The program and its version. */
   readonly author: string
   readonly nowMs: number
-  /** What could not be read, and why. */
+  /** What could not be read, and why. Both the bundle's `README.txt` and the command's output list these. */
   readonly gaps: readonly string[]
   readonly files: readonly (readonly [path: string, text: string])[]
 }
 
 /**
  * Writes a support bundle that only this user can read. It replaces no file.
- * @param file if this is `undefined`, the file gets a name with the time
+ * @param file if this is `undefined`, the file is `CLUSTER-report-TIME.tar.gz`
  * @returns the lines to show to the user
  */
 export async function writeBundle(bundle: Bundle, file: string | undefined): Promise<readonly string[]> {

@@ -21,7 +21,9 @@ const MARKED = new RegExp(
 const LONG = 8
 const NO_SECRET = /^(true|false|on|off|yes|no|\d{0,3})$/i
 
-/** Holds the values that must appear in no text, and removes them in all forms in which programs print them. */
+/**
+ * Holds the values that must appear in no text, and removes them in all forms in which programs print them: plain, quoted, URL-encoded and base64.
+ */
 export class KnownValues {
   readonly #secrets = new Set<string>()
   readonly #doubtful = new Set<string>()
@@ -67,7 +69,10 @@ export class KnownValues {
     this.#open.add(name)
   }
 
-  /** Returns the text without the known values, and without anything that looks like a secret. */
+  /**
+   * Returns the text without the known values, and without anything that looks like a secret: what follows `password=` or `PASSWORD '`, credentials
+   * in URLs, tokens and private keys.
+   */
   scrub(text: string): string {
     this.#forms ??= this.#allForms()
     // PostgreSQL indents the further lines of a statement.

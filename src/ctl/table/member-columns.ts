@@ -49,7 +49,10 @@ export function memberRecords(snapshot: Snapshot): MemberRecord[] {
   )
 }
 
-/** Returns the columns in order. The last four appear only if a member has a value for them, or on request (spec ctl.md 4.3). */
+/**
+ * Returns the columns in order. `Site` appears if the members' sites differ. The last four appear only if a member has a value for them, or on
+ * request (spec ctl.md 4.3).
+ */
 export function memberColumns(snapshot: Snapshot, records: readonly MemberRecord[], extended: boolean): ColumnName[] {
   const isUsed = (column: ColumnName): boolean =>
     extended || records.some(({ row, cells }) => row.host !== null && cells[column] !== '')

@@ -60,7 +60,10 @@ export class OwnPod {
     return pod
   }
 
-  /** The addresses behind the primary's Service: this pod, or none. With ConfigMaps a label of the pod decides that instead. */
+  /**
+   * The addresses behind the primary's Service: this pod, or none. With ConfigMaps a label of the pod decides that instead, and it is written in a
+   * request of its own, after the lock.
+   */
   subsets(isLeader: boolean): { readonly subsets?: Json } {
     const { useEndpoints, ports } = this.#deps.options
     if (!useEndpoints) return {}

@@ -41,7 +41,7 @@ export class Places {
   }
 
   nameOf(part: Part): string {
-    // The leader's Endpoints are those of the Service by which clients find the primary.
+    // The leader's Endpoints are those of the Service by which clients find the primary, so one write moves both the lock and the address.
     return part === 'leader' && this.#options.useEndpoints ? this.#base : `${this.#base}-${part}`
   }
 

@@ -185,12 +185,15 @@ function accessOf({ sources, dnsName }: ClusterForm): JsonObject {
 /** Fast failover needs a replica, and supports up to 16. */
 const isFastFailoverPossible = (members: number): boolean => members >= 2 && members <= 17
 
-/** If `namespace` is `null`, the manifest names none and kubectl uses its current one. */
+/**
+ * Builds the manifest that the form shows and creates. It has fast failover wherever that is possible. If `namespace` is `null`, the manifest names
+ * none and kubectl uses its current one.
+ */
 export function manifestOf(form: ClusterForm, namespace: string | null): JsonObject {
   const { name, version, instances, volume, storageClass, cpu, memory, database, owner } = form
   const dynamicConfig = {
     ...(isFastFailoverPossible(Number(instances)) ? { fast_failover: true } : {}),
-    // `synchronous_cross_site` is set even without synchronous_mode, because adding it later would replace the pods.
+    // A cluster with a replica gets `prefer_remote` even without synchronous_mode, because adding it later would replace the pods.
     ...(Number(instances) >= 2 ? { synchronous_cross_site: 'prefer_remote' } : {}),
   }
   const patroni = {

@@ -27,8 +27,8 @@ export async function keepSchedules(
 }
 
 /**
- * Runs a job as cron does, but its output goes to the container's log. The signal ends all its processes.
- * @returns how the job has failed, or `null` on success
+ * Runs a job as cron does, as the container's user, but its output goes to the container's log. The signal ends all its processes.
+ * @returns how the job has failed (its exit status or signal, which the caller logs), or `null` on success
  */
 export async function runJob(job: CronJob, base: NodeJS.ProcessEnv, signal: AbortSignal): Promise<string | null> {
   const env: NodeJS.ProcessEnv & { SHELL: string } = { ...base, LOGNAME: 'postgres', SHELL: '/bin/sh', ...job.env }

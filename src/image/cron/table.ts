@@ -16,7 +16,7 @@ export interface CronJob {
 
 export interface CronTable {
   readonly jobs: readonly CronJob[]
-  /** One line for each entry that is left out. */
+  /** One line for each entry that is left out. They are logged at each start, and stop neither the other jobs nor PostgreSQL. */
   readonly problems: readonly string[]
 }
 

@@ -6,7 +6,7 @@ import { BACKUPS, CLUSTERS, type Kubectl } from '../kubectl.ts'
 export interface ReportRequest {
   /** The path of the report. If this is `undefined`, the file gets a name with the current time. */
   readonly file: string | undefined
-  /** The report has this many lines of each log. With 0 it has no logs. */
+  /** The report has this many lines of each log. With 0 it has neither `logs/` nor `matriarchctl/`. */
   readonly tail: number
   readonly operatorNamespace: string
 }
@@ -37,7 +37,10 @@ const LABELLED = [
 const DIAGNOSES = [['status'], ['doctor'], ['why', '--since=7d'], ['history']] as const
 const CALLS_AT_ONCE = 4
 
-/** Reads everything about one cluster. Only its manifest must be readable, because a report is needed most when little works. */
+/**
+ * Reads everything about one cluster: its manifest and status, pods and other objects, DCS keys, Backups and Events, and the operator's pods and
+ * settings. Only its manifest must be readable, because a report is needed most when little works.
+ */
 export class Collector {
   readonly #kubectl: Pick<Kubectl, 'get' | 'capture'>
   readonly #name: string
@@ -91,7 +94,10 @@ export class Collector {
     return { pods, selector }
   }
 
-  /** Reads only the cluster's own Secrets, and those that its objects refer to. */
+  /**
+   * Reads only the cluster's own Secrets, and those that its objects refer to. If one cannot be read, its values cannot be masked, so the report
+   * leaves out `logs/` and `matriarchctl/`.
+   */
   async #readSecrets(selector: string): Promise<{ variables: readonly JsonObject[]; isComplete: boolean }> {
     const all = [...this.#objects.values()].flat()
     const named = (kind: string, pattern: RegExp): Promise<readonly JsonObject[] | null> => {

@@ -29,7 +29,10 @@ const CONFIGURATION = /^(sidecars|custom_\w+_annotations|pod_service_account_def
 /** These fields are left out of the report: the first holds a copy of the whole object, and the second only bookkeeping. */
 const DROPPED = ['kubectl.kubernetes.io/last-applied-configuration', 'managedFields']
 
-/** Removes secrets from Kubernetes objects and logs. Each value of a Secret is replaced wherever it appears. */
+/**
+ * Removes secrets from Kubernetes objects and logs. The report shows only a Secret's name and keys, and each of its values is replaced wherever it
+ * appears.
+ */
 export class KubernetesRedaction extends Redaction {
   override learn(object: JsonObject): void {
     for (const key of ['name', 'namespace']) this.known.addOpen(textAt(object, 'metadata', key))

@@ -1,6 +1,6 @@
 /**
  * Chooses the value of `status.PostgresClusterStatus`, called the "word" here. Argo CD reads nothing else, and treats every value except
- * `Creating`, `Updating` and `Running` as a failure.
+ * `Creating`, `Updating` and `Running` as a failure. It shows a cluster without a word as Progressing, and ignores `status.observedGeneration`.
  */
 import type { JsonObject } from '../../cluster/text/json.ts'
 import { textAt } from './fields.ts'

@@ -98,7 +98,7 @@ function presentImage({ manifest, set }: ImageFacts): string {
 
 /**
  * A new image is applied at once if it replaces no pod, if a major upgrade needs it, or if it may repair a failed update. Setting the previous image
- * again is such a repair.
+ * again is such a repair. So the image does not wait in a stopped cluster, or after a failed update that has cost a member.
  */
 function isUrgent({ manifest: { spec }, settings, status }: ImageFacts): boolean {
   const word = textAt(status, 'PostgresClusterStatus')

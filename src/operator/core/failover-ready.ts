@@ -1,6 +1,6 @@
 /**
  * `FailoverReady` says whether writes would go on after the loss of any one member or node. The agents forecast the loss of a member, but only
- * Kubernetes knows which members share a node.
+ * Kubernetes knows which members share a node. As a forecast, the condition changes neither `Ready` nor `phase`.
  */
 import type { Json, JsonObject } from '../../cluster/text/json.ts'
 import { namesText } from '../../cluster/text/quantities.ts'

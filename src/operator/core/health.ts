@@ -1,4 +1,7 @@
-/** These conditions report what can fail while all members run: archiving, backups, and any other problem that the agents list. */
+/**
+ * These conditions report what can fail while all members run: archiving, backups, and any other problem that the agents list. A false one causes a
+ * Warning event and appears in `status.reason`, but leaves the cluster `Running` and `Ready`.
+ */
 
 import type { MemberProblem } from '../../cluster/reports/member-problem.ts'
 import { isObject, type Json, type JsonObject } from '../../cluster/text/json.ts'
@@ -75,7 +78,8 @@ export function healthConditions(facts: HealthFacts, previous: JsonObject): read
       ? null
       : ['Unknown', 'RollingUpdate', `${leader.name} is the leader, and its pod is still to be replaced`]
   const failed = failure(pods.filter(hasRepository), 'BackupFailed', (code) => OF_BACKUP.includes(code))
-  // Archiving fails until the first backup has prepared the repository, so that raises no alarm unless the backup itself fails.
+  // Archiving fails until the first backup has prepared the repository, so that raises no alarm unless the backup itself fails. Until then, failed
+  // archiving and gaps are `Unknown`, with the reason `FirstBackupPending`.
   const awaitsFirstBackup = makesBackups && textAt(summary, 'last') === '' && failed === null
   const excused = (verdict: Verdict | null): Verdict | null =>
     verdict && awaitsFirstBackup ? ['Unknown', 'FirstBackupPending', verdict[2]] : verdict

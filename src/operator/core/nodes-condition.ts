@@ -1,4 +1,4 @@
-/** `NodesHealthy` reports problems with the nodes of a cluster, and a drain that the cluster blocks. */
+/** `NodesHealthy` reports problems with the nodes of a cluster, and a drain that the cluster blocks. It changes neither `Ready` nor `phase`. */
 import { namesText } from '../../cluster/text/quantities.ts'
 import { sharedNodes } from './failover-ready.ts'
 import type { Condition } from './health.ts'

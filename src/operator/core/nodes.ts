@@ -29,6 +29,7 @@ export function readNode(
   workedMs: number,
 ): NodeFacts {
   const ready = listAt(node, 'status', 'conditions').find((one) => textAt(one, 'type') === 'Ready')
+  // This compares a kubelet's timestamp with the operator's clock, so a node whose clock is behind counts as steady that much earlier.
   const hasLasted = nowMs - Date.parse(textAt(ready, 'lastTransitionTime')) >= SETTLED_MS
   const isReady = ready === undefined || textAt(ready, 'status') === 'True'
   const isSteady = hasLasted && workedMs >= SETTLED_MS

@@ -72,6 +72,7 @@ export function clusterStatus(facts: StatusFacts, nowIso: string): JsonObject {
     stalledSince,
     ...memberFields(facts, wanted),
     poolers: facts.poolers.length > 0 ? facts.poolers : null,
+    // These two show what the pod template has, also where the manifest leaves the choice to the operator.
     secureConnections: manifest.spec.pod.secureConnections === true,
     verifyServerCertificates: manifest.spec.pod.verifiesServers === true,
     majorVersion: facts.majorVersion ?? previous['majorVersion'] ?? null,
@@ -90,6 +91,7 @@ export function clusterStatus(facts: StatusFacts, nowIso: string): JsonObject {
   }
 }
 
+/** A standby cluster takes no writes, and counts as serving its clients while it follows its source. */
 const isServing = ({ writes }: WriteVerdict): boolean => writes === 'yes' || writes === 'follows'
 
 function wordOf(facts: StatusFacts, nowIso: string): JudgedWord {

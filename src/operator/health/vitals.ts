@@ -75,7 +75,7 @@ export class Vitals {
     this.#listFailures.set(kind, (this.#listFailures.get(kind) ?? 0) + 1)
   }
 
-  /** The liveness probe fails only for what a restart cures, so not for an outage of the API server. */
+  /** The liveness probe `/healthz` answers 503 only for what a restart cures, so not for an outage of the API server. */
   whyNotAlive(): string | null {
     const silentMs = elapsedMs(this.#claim.at, this.#clock.now())
     return silentMs > STUCK_MS ? `the operator has not asked for its Lease for ${Math.round(silentMs / 1000)} s` : null

@@ -11,7 +11,10 @@ import type { ReconcileScope } from './reconcile-scope.ts'
 /** How the operator logs in to the leader of a cluster. */
 export interface Access {
   readonly login: Pick<ClientConfig, 'host' | 'port' | 'user' | 'password'>
-  /** The CA and the host name of the server's certificate, or `null` if they are not known. */
+  /**
+   * The CA and the host name of the server's certificate, or `null` if they are not known: with `spec.tls`, with the parameter `ssl` or
+   * `ssl_cert_file`, or in a pod from before an adoption.
+   */
   readonly expected: { readonly ca: string; readonly servername: string } | null
   /** Ends all connections. */
   readonly signal: AbortSignal

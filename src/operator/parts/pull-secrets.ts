@@ -2,7 +2,11 @@ import { troubleOf } from '../api.ts'
 import { secretReference } from '../secrets.ts'
 import type { ReconcileScope } from './reconcile-scope.ts'
 
-/** Kubernetes accepts a pod whose pull secret is missing, and fails only when a node lacks the image. @returns what is wrong */
+/**
+ * Kubernetes accepts a pod whose pull secret is missing, and fails only when a node lacks the image. So the cluster's status names a missing one at
+ * once.
+ * @returns what is wrong
+ */
 export async function missingPullSecrets({
   api,
   manifest,

@@ -117,7 +117,8 @@ export async function keepStatefulSet(
   const wanted = withInheritance({ ...bare, metadata: { ...mapAt(bare, 'metadata'), annotations } }, manifest, settings)
   const applied = await api.apply(wanted, budget)
   if (applied.kind === 'refused' && applied.status === UNPROCESSABLE && before) {
-    // Either an immutable field has changed, or the template is invalid. A dry run tells which, and for an invalid one the old object stays.
+    // Either an immutable field has changed, or the template is invalid, as with a misspelt pod field. A dry run tells which, and for an invalid one
+    // the old object stays.
     const rehearsal = await api.rehearse(wanted, budget)
     if (rehearsal.kind !== 'done') return failed(troubleOf(reference, rehearsal))
     log.info(`StatefulSet ${manifest.name} is recreated, its pods stay: ${applied.reason}`)

@@ -53,7 +53,8 @@ export interface Exchange {
 }
 
 /**
- * Creates a pod of the StatefulSet in a dry run, because Kubernetes checks much of a template only then.
+ * Creates a pod of the StatefulSet in a dry run, because Kubernetes checks much of a template only then: ResourceQuotas, LimitRanges, admission
+ * policies, and whether its service account and priority class exist.
  * @param exchange with `null`, a full quota is no obstacle
  */
 export async function checkAdmission(scope: Scope, set: JsonObject, exchange: Exchange | null): Promise<Finding> {

@@ -30,7 +30,8 @@ export async function readApplied({ api, manifest, budget }: ReconcileScope): Pr
 }
 
 /**
- * Pods read their passwords from the Secret `NAME.applied`, so it has to exist before them.
+ * Pods read their passwords from the Secret `NAME.applied`, so it has to exist before them. If it was deleted, it is filled again from the users'
+ * Secrets, without any `ALTER ROLE`.
  * @returns what went wrong
  */
 export async function recordFirstPasswords(scope: ReconcileScope, wanted: SystemPasswords): Promise<string | null> {

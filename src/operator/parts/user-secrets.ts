@@ -140,7 +140,8 @@ interface Wanted {
 }
 
 /**
- * If the name from `spec.userSecrets` is taken by an unrelated Secret, the user keeps its present Secret, or gets one with the default name.
+ * If the name from `spec.userSecrets` is taken by an unrelated Secret, the user keeps its present Secret, or gets one with the default name. The
+ * status reports the collision.
  * @returns the Secret, or a text that says what went wrong
  */
 async function findOrCreate(scope: Scope, wanted: Wanted): Promise<Found | string> {

@@ -30,7 +30,8 @@ export async function readClaims(scope: Scope, expected: readonly string[] = [])
 }
 
 /**
- * Creates and removes pods for the StatefulSet controller while a WAL volume is being added, as `stalled-set.ts` explains.
+ * Creates and removes pods for the StatefulSet controller while a WAL volume is being added, as `stalled-set.ts` explains. It creates their claims
+ * too, for which the operator needs `create` on `persistentvolumeclaims`.
  * @returns what went wrong
  */
 export async function helpStalledSet(

@@ -167,7 +167,10 @@ async function resize(scope: Scope, group: Group, members: Members, report: Repo
   }
 }
 
-/** Finds out early, before the volume is full, that its storage class cannot expand it. The dry run needs no permission to read storage classes. */
+/**
+ * Finds out as soon as `maxSize` is set that the storage class cannot expand the volume, so that the status says so before it is full. The dry run
+ * needs no permission to read storage classes.
+ */
 function whyNoGrowth(scope: Scope, { kind, volume: { maxSize }, claims }: Group): Promise<string | null> {
   const { api, recent, manifest, budget } = scope
   if (maxSize === null) return Promise.resolve(null)

@@ -14,7 +14,7 @@ const PROBLEMS_MAX = 3
 
 /**
  * Keeps the roles of team members in line with the teams. Trouble here is no failure of the cluster, because its clients do not depend on the
- * Teams API.
+ * Teams API. It shows in `TeamsSynced` and `status.reason`.
  * @returns `null` if the operator manages no team roles in this cluster
  */
 export async function keepTeamRoles(

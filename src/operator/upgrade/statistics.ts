@@ -11,7 +11,8 @@ const WITHOUT_STATISTICS = `SELECT relid::regclass::text AS name FROM pg_stat_us
 const PORTION_MS = 20_000
 
 /**
- * Analyzes some of the tables, because pg_upgrade leaves the planner without statistics.
+ * Analyzes some of the tables, because pg_upgrade leaves the planner without statistics. A failure appears in the status, and the user can finish the
+ * upgrade in spite of it.
  * @returns why some tables are left, or `null` if none is
  */
 export async function gatherStatistics(access: Access, clock: Clock): Promise<string | null> {

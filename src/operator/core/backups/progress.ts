@@ -33,7 +33,8 @@ const PATIENCE_MS = 3_600_000
 
 /**
  * Decides the next step of an unfinished Backup. It is complete when the repository has a backup that began after the operator asked for one, so
- * neither a failover nor a new operator loses track of it.
+ * neither a failover nor a new operator loses track of it. It stays `Pending` while another backup runs or no leader can read the repository. A
+ * backup that a failover has interrupted is requested again.
  */
 export function nextBackupStep(backup: JsonObject, report: ReportOutcome, nowMs: number): BackupStep {
   const phase = phaseOf(backup)

@@ -76,7 +76,10 @@ export function parseReport(document: Json | undefined): ReportOutcome {
   }
 }
 
-/** Returns a merge patch for the cluster's `status.backup`. Without a report, the last known backup stays there. */
+/**
+ * Returns a merge patch for the cluster's `status.backup`. Without a report, the last known backup stays there. `last` is the newest backup without
+ * errors, and `recoveryWindow` the newest range that PITR can reach.
+ */
 export function backupSummary(report: ReportOutcome): JsonObject {
   if (report.kind !== 'report') return { problem: report.reason }
   const last = report.backups.findLast(({ hasErrors }) => !hasErrors)

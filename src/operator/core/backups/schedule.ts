@@ -16,6 +16,7 @@ export interface ScheduleVerdict {
   readonly obsolete: readonly JsonObject[]
 }
 
+/** A schedule keeps this many of its failed Backups, so that their reasons can still be read. */
 const FAILURES_KEPT = 3
 
 /**

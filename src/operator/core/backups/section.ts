@@ -130,7 +130,7 @@ function readStorage(backup: FieldReader, tool: string): Storage {
 
 /**
  * Refuses variables and volumes that collide with `spec.backup`. With any `WALG_..._PREFIX` or `PGBACKREST_REPO1_PATH` in `spec.env`, the image
- * would have to choose between two repositories.
+ * would have to choose between two repositories. Variables that only tune the tool, such as `PGBACKREST_COMPRESS_TYPE`, may stay.
  */
 function refuseOtherWay(spec: FieldReader, { pod }: ClusterSpec, names: readonly string[], storage: Storage): void {
   for (const name of pod.env.map((entry) => textAt(entry, 'name')))
@@ -144,8 +144,8 @@ function refuseOtherWay(spec: FieldReader, { pod }: ClusterSpec, names: readonly
 }
 
 /**
- * The schedule goes into the dynamic configuration, so that a change replaces no pod. The image applies `BACKUP_SCHEDULE` only to a cluster
- * without a schedule.
+ * The schedule and `takeOver` go into the dynamic configuration, so that a change replaces no pod. The image applies `BACKUP_SCHEDULE` only to a
+ * cluster without a schedule.
  */
 function withPlan(backup: FieldReader, tool: string, dynamic: JsonObject): JsonObject {
   const [schedule, section] = [backup.text('schedule'), mapAt(dynamic, 'backup')]
@@ -226,7 +226,7 @@ export function withKeysVolume(manifest: Manifest, image: string, before: JsonOb
 }
 
 /**
- * Checks the value of a Secret's key that `spec.backup` refers to.
+ * Checks the value of a Secret's key that `spec.backup` refers to. A value that becomes a variable must have no line break.
  * @param value it is empty if the Secret lacks the key
  * @returns why no pod could use the value, in a text that quotes no part of it
  */

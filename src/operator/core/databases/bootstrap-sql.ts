@@ -65,7 +65,10 @@ export interface SqlError {
 /** These SQLSTATEs mean a lost connection, a read-only server, a deadlock, lack of resources or a shutdown, so the script itself may be right. */
 export const isTransient = ({ code = '08' }: SqlError): boolean => /^(08|25006|40|53|57P)/.test(code)
 
-/** PostgreSQL's messages quote names and values, so the message is withheld if the script comes from a Secret. */
+/**
+ * PostgreSQL's messages quote names and values, so the message is withheld if the script comes from a Secret. The status then has only the SQLSTATE,
+ * and the line of a syntax error.
+ */
 export function failureText({ kind }: BootstrapScript, sql: string, error: SqlError): string {
   const { code, message, internalPosition, internalQuery } = error
   const before =

@@ -34,7 +34,10 @@ export function readUserSecrets(spec: FieldReader, cluster: string): ClusterSpec
   return new Map(entries)
 }
 
-/** Chooses the database that a user's Secret names. A new database in the manifest does not change it: an application must not move by accident. */
+/**
+ * Chooses the database that a user's Secret names: by default the first that the user owns, or its prepared database, or `postgres` until it has one.
+ * After that, a new database in the manifest does not change it: an application must not move by accident.
+ */
 function databaseOf({ userSecrets, databases, prepared }: ClusterSpec, user: string, present = NO_DATABASE): string {
   const owned = [...databases].find(([, owner]) => owner === user)?.[0]
   const family = prepared.find((one) => preparedRoles(one).some(({ name }) => name === user))?.name

@@ -151,7 +151,10 @@ const SPEC = map(
 
 const column = (name: string, jsonPath: string, type = 'string'): JsonObject => ({ name, type, jsonPath })
 
-/** The definition of the kind `postgresql`, with the columns of `kubectl get postgresql`. */
+/**
+ * The definition of the kind `postgresql`, with the columns of `kubectl get postgresql`. `Primary` names the leader's pod, and `Ready` does not count
+ * a replica that only replays the archive.
+ */
 export function clusterDefinition(): JsonObject {
   return {
     apiVersion: 'apiextensions.k8s.io/v1',

@@ -42,7 +42,7 @@ const SETTABLE: readonly (readonly [RegExp, string, string])[] = [
   [/^[^\p{Cc}$]{0,500}$/u, 'one line without $', 'server_reset_query server_check_query'],
 ]
 
-/** Each row has PgBouncer parameters that a manifest cannot set, and the reason. */
+/** Each row has PgBouncer parameters that a manifest cannot set, and the reason. The operator owns the addresses, files and authentication. */
 const OWNED: readonly (readonly [RegExp, string])[] = [
   [/^pool_mode$/, 'use spec.connectionPooler.mode'],
   [/^max_db_connections$/, 'use spec.connectionPooler.maxDBConnections'],

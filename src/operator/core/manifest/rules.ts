@@ -38,7 +38,10 @@ const neverShrinks = (field: string, unless = ''): JsonObject =>
 /** The status gets `walVolumeSize` as soon as one claim is bound. Until then the WAL volume may still change or go. */
 const NO_WAL_VOLUME = '!has(oldSelf.spec.walVolume) || !has(oldSelf.status) || !has(oldSelf.status.walVolumeSize)'
 
-/** The API server checks these CEL rules for the whole object on `kubectl apply`. */
+/**
+ * The API server checks these CEL rules for the whole object on `kubectl apply`. They refuse a new name that is too long, a smaller volume, the
+ * removal of the WAL volume and an older major version.
+ */
 export const OBJECT_RULES: readonly JsonObject[] = [
   rule(
     `self.metadata.name.size() <= ${STORED_NAME_MAX} && self.metadata.name.matches('${CLUSTER_NAME.source}')`,

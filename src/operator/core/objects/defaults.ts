@@ -42,7 +42,8 @@ export function hasCurrentDefaults(manifest: Manifest, before: JsonObject | unde
  * Services. They also start with the system passwords that the server has, not with those of a Secret whose change was refused or is still to be
  * applied.
  * Only in the fourth does `prefer_remote` make each member's node its site, because an older cluster may have that setting already and must not
- * restart for it. Such a cluster moves from the third generation to the fourth with its next image, which replaces the pods anyway.
+ * restart for it. Such a cluster moves from the third generation, that of release 5.2, to the fourth with its next image, which replaces the pods
+ * anyway.
  */
 export function withNewestDefaults(
   set: JsonObject,
@@ -92,8 +93,8 @@ function asksForNodeSites({ spec: { pod, patroni } }: Manifest): boolean {
 }
 
 /**
- * Tells whether the manifest may use the variables that Kubernetes sets for each Service. Such a manifest must keep working, so its pods still get
- * them. The image itself ignores them.
+ * Tells whether the manifest may use the variables that Kubernetes sets for each Service (`enableServiceLinks`): in a sidecar, in an init container,
+ * or as `$(MINIO_SERVICE_HOST)` in `spec.env`. Such a manifest must keep working, so its pods still get them. The image itself ignores them.
  */
 function mayNeedServiceLinks({ spec: { pod } }: Manifest): boolean {
   const namesOne = pod.env.some((one) => /\$\(\w+_(SERVICE_HOST|PORT)\w*\)/.test(textAt(one, 'value')))

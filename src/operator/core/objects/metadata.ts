@@ -6,7 +6,8 @@ import { listOf, type Settings } from '../settings.ts'
 
 /**
  * These annotations protect an object from Argo CD, which may track its objects by a label of any name. Without them it would treat an object that
- * has inherited that label as removed from Git and prune it, or delete it with the application in spite of deletion protection.
+ * has inherited that label as removed from Git and prune it, or delete it with the application in spite of deletion protection. `IgnoreExtraneous`
+ * keeps the object out of the application's sync status.
  */
 const NOT_FROM_GIT = {
   'argocd.argoproj.io/compare-options': 'IgnoreExtraneous',

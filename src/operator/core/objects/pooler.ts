@@ -113,6 +113,7 @@ export function poolerObjects(
       apiVersion: 'policy/v1',
       kind: 'PodDisruptionBudget',
       metadata,
+      // Only one pod may be unavailable, so a drain waits while another pod of this pooler is not ready.
       spec: { maxUnavailable: settings.enable_pod_disruption_budget ? 1 : '100%', selector: { matchLabels: own } },
     },
   ]

@@ -10,7 +10,8 @@ const GROUP = 103
 export function podSecurity(
   pod: Partial<Pick<PodSpec, 'runAsUser' | 'runAsGroup' | 'fsGroup' | 'platformAssignsUser'>>,
 ): JsonObject {
-  // OpenShift refuses a pod that names IDs outside the range of its namespace.
+  // OpenShift's `restricted-v2` refuses a pod that names IDs outside the range of its namespace. It assigns a user ID with group 0, under which the
+  // image runs too.
   const [user, group] = pod.platformAssignsUser ? [null, null] : [USER, GROUP]
   const ids = { runAsUser: pod.runAsUser ?? user, runAsGroup: pod.runAsGroup ?? group, fsGroup: pod.fsGroup ?? group }
   return {

@@ -30,7 +30,7 @@ const SETTLE_MS = 15_000
  */
 const REPLICA_ATTEMPTS = 2
 
-/** Holds back restarts that have already failed to apply their parameters. */
+/** Holds back restarts that have already failed to apply their parameters, and reports that as a failure in the status. */
 export function judgeRestarts(
   waiting: readonly WaitingMember[],
   stored: Json | undefined,

@@ -15,7 +15,10 @@ export function isRolling(deployment: JsonObject): boolean {
   return !isObserved(deployment) || count('status', 'replicas') > count('status', 'updatedReplicas')
 }
 
-/** Describes the wait for a Deployment that `isRolling`. The wait is overdue after the Deployment's `progressDeadlineSeconds`. */
+/**
+ * Describes the wait for a Deployment that `isRolling`. The wait is overdue after the Deployment's `progressDeadlineSeconds`, by default 10 minutes,
+ * and the cluster is then `UpdateFailed`.
+ */
 export function poolerRollout(deployment: JsonObject, pods: readonly JsonObject[]): Wait {
   const conditions = isObserved(deployment) ? listAt(deployment, 'status', 'conditions') : []
   const refusal = conditions.find((one) => textAt(one, 'type') === 'ReplicaFailure' && textAt(one, 'status') === 'True')

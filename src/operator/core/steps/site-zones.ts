@@ -4,7 +4,7 @@ import type { Pod } from './rollout.ts'
 
 /**
  * A pod can learn the name of its node, but not the zone. So members whose sites are their nodes get the zones through the dynamic
- * configuration, which restarts nothing and stays in force while the operator is down.
+ * configuration, which restarts nothing and stays in force while the operator is down. The setting `site_zones` maps each node to its zone label.
  * @param wanted the dynamic configuration of the manifest
  * @returns `null` if the agents know all that they need
  */

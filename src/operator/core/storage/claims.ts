@@ -50,9 +50,9 @@ export function largest(sizes: readonly string[]): string | null {
 }
 
 /**
- * Returns the size that all members need, including new ones. The manifest names the minimum and the claims remember any growth, so the
- * operator never writes to a manifest. A request above `maxSize` counts only once it is fulfilled, so lowering `maxSize` ends an expansion
- * that cannot succeed.
+ * Returns the size that all members need, including new ones, even after `maxSize` is removed. The manifest names the minimum and the claims remember
+ * any growth, so the operator never writes to a manifest. A request above `maxSize` counts only once it is fulfilled, so lowering `maxSize` ends an
+ * expansion that cannot succeed.
  */
 export function sizeInForce({ size, maxSize }: ClaimSpec, claims: readonly Claim[]): string {
   const grown = claims

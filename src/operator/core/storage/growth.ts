@@ -109,6 +109,7 @@ function isFilling(disk: Disk, atPercent: number): boolean {
   return usedPercent(disk) >= (isSoon ? Math.min(atPercent, 50) : atPercent)
 }
 
+/** A disk that fills faster gets a larger step. The size is rounded up to whole Gi, or below 1Gi to whole Mi. */
 function nextSize(bytes: number, { freeBytes, fullInMs }: Disk, maxSize: string): string {
   const expected = fullInMs === null ? 0 : (freeBytes / Math.max(1, fullInMs)) * STEP.lastsMs
   const wanted = Math.min(bytes * STEP.most, Math.max(bytes * STEP.least, bytes + expected))
@@ -121,7 +122,10 @@ export function warningText({ claim, disk }: Filling, obstacle: string): string 
   return `volume ${claim.name} is filling up${disk.retained ? ` with WAL that ${disk.retained.by} retains` : ''}, and ${obstacle}`
 }
 
-/** @param contents what else is known about the volume, or an empty string */
+/**
+ * Words the Event `VolumeGrows`: the sizes, and what fills the volume, such as a replication slot, the archiver or the largest database.
+ * @param contents what else is known about the volume, or an empty string
+ */
 export function growthText({ claim, disk }: Filling, size: string, contents: string): string {
   const { retained, fullInMs, totalBytes, freeBytes } = disk
   const soon = fullInMs === null ? '' : `, and would be full in ${spanText(fullInMs)}`
@@ -133,6 +137,7 @@ export function growthText({ claim, disk }: Filling, size: string, contents: str
 }
 
 const FASTEST_BYTES_PER_MS = 50_000
+/** The shortest and the longest interval at which the agents are asked for their free space. */
 const LOOK_MS = { least: 5000, most: 120_000 }
 
 /** The disks are measured again before half of the free space can be used. */

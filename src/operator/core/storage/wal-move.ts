@@ -14,7 +14,7 @@ const AMPLE = 1.5
 export type WalMoveVerdict = { readonly size: string } | { readonly refusal: string }
 
 /**
- * Decides whether the new WAL volume is large enough, or can be made so.
+ * Decides whether the new WAL volume is large enough, or can be made so within `maxSize`. A refusal names the size that is needed.
  * @param walBytes the most WAL that any member has
  * @returns the size with which the WAL claims are created, or a refusal
  */

@@ -41,6 +41,7 @@ export function teamPlan(
   const { pam_role_name: login, team_admin_role: admin, role_deletion_suffix: suffix } = settings
   const groups = [MANAGED_GROUP, login, admin].filter(Boolean)
   const users = [...usersOf(manifest.spec).keys()]
+  // A team member must not take over a system user, a user of the manifest or one of `protected_role_names`.
   const isExempt = (name: string): boolean =>
     groups.includes(name) ||
     isReserved(name, manifest, settings) ||
