@@ -42,6 +42,7 @@ function Act({ action }: { readonly action: Action }) {
   )
 }
 
+/** Previews an action before it runs, with its consequence and the same action as a command. */
 export function Dialog({ model: { asked, access } }: { readonly model: Model }) {
   if (!asked) return null
   const { action, step, answer } = asked

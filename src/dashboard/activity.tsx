@@ -26,7 +26,10 @@ import { SignIn, signInFields } from './sign-in.tsx'
 const EVERY_MS = 2_000
 const LIMIT_MS = 5_000
 
-/** Shows the activity of one host and its sessions. Members collect this data only while the user has this part of the page open. */
+/**
+ * Shows the activity of one host and its sessions. Members collect this data only while the user has this part of the page open. It has the CPU,
+ * memory and I/O of each backend, and the throughput, wait and utilization of the disks of data and WAL.
+ */
 export function HostAndSessions({
   model: { activity },
   state,

@@ -1,7 +1,10 @@
 import { bytesText, spanText } from '../cluster/text/quantities.ts'
 import type { ClusterState } from '../diagnostics/status/state.ts'
 
-/** Shows background details, such as the leader lock, the DCS and storage. A DBA does not need them to know what to do. */
+/**
+ * Shows background details, such as the leader lock, the DCS and storage. A DBA does not need them to know what to do. They include the connected
+ * routers and the age of the last backup.
+ */
 export function Details({ state }: { readonly state: ClusterState }) {
   return (
     <>

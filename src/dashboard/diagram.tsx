@@ -51,6 +51,7 @@ function Boxes(props: {
   )
 }
 
+/** Labels the arrow from a replica's upstream with the kind of replication, such as synchronous, and the replay lag. */
 function Link(props: { readonly link: LinkKind; readonly member: MemberState; readonly maximumLag: number }) {
   const { link, member, maximumLag } = props
   const lag = member.replayedBehind ?? member.receivedBehind

@@ -62,6 +62,7 @@ export class AuthenticationCheck {
     }
   }
 
+  /** `channel_binding=require` admits only SCRAM that is bound to TLS. That rules out cleartext, MD5, `trust` and Unix sockets. */
   #judge(method: Method, fact: string, isBound = false): string | null {
     const { channelBinding, methods } = this.#policy
     if (channelBinding === 'require' && !isBound) return `channel_binding=require, but ${fact}`

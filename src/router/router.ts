@@ -163,6 +163,8 @@ export class Router {
           log.info(`${scope}: clients go to ${where}${this.#waited(before)}`)
           if (to.epoch > (before.target?.epoch ?? 0)) void this.#arrive(to)
         }
+        // A router that starts after a failover does not know the old primary. So it ends the queries on each former server that gives no sign of
+        // life.
         if (cut) this.#cut(whom)
         else if (before.target === null && areLed) this.#cut('on dead servers')
         return

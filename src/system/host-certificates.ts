@@ -83,6 +83,7 @@ export function withoutLocalhostText({ name, address }: Host): string {
   return `The certificate of ${name} lacks the name localhost, so its PostgreSQL listens only on ${address}.`
 }
 
+/** Refuses a certificate that has expired, is for another address or does not match its key, so that no host's files are written with it. */
 function readyCertificate(directory: string, { name, address }: Host, nowMs: number): KeyPair {
   const [file, keyFile] = [join(directory, `${name}.crt`), join(directory, `${name}.key`)]
   const [[own, ...rest], key] = [readCertificates(file), read(keyFile)]

@@ -48,6 +48,10 @@ const SINCE: Readonly<Record<number, Settings>> = {
   17: { transaction_timeout: '0' },
 }
 
+/**
+ * Fixes the isolation level, read-only mode, timeouts, `search_path` and value formats. A superuser's session also resets `role`, and from
+ * PostgreSQL 17 on sets `event_triggers = off`, so that no login trigger fires.
+ */
 export function sessionSettings({ major, isSuperuser, inherits = [] }: SessionTarget): Settings {
   const known = Object.entries(SINCE).flatMap(([since, some]) => (Number(since) <= major ? Object.entries(some) : []))
   const common = Object.fromEntries(known.filter(([name]) => !inherits.includes(name)))

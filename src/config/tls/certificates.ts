@@ -37,6 +37,7 @@ const WARNING_MS = 30 * 86_400_000
 const WARNING_SHARE = 0.25
 const POSTGRES_SETTING = 'postgresql.parameters.ssl_cert_file'
 
+/** The certificates that each agent checks together with their CA: those of its REST API, Raft and PostgreSQL. */
 export function certificateUses(document: JsonObject): readonly CertificateUse[] {
   const at = (path: string): string => textAt(document, path.split('.'))
   const verifiesRest = at('ctl.cacert') !== '' && !flagAt(document, ['ctl', 'insecure'])
@@ -62,6 +63,10 @@ export function certificateUses(document: JsonObject): readonly CertificateUse[]
   return uses.filter(({ file }) => file !== '')
 }
 
+/**
+ * With `verify-full`, the certificate needs the host of `connect_address` for the replicas, and the host that the agent itself uses, usually
+ * `localhost`.
+ */
 function postgresUse(document: JsonObject): CertificateUse {
   const at = (path: string): string => textAt(document, ['postgresql', ...path.split('.')])
   const mode = (user: string): string => at(`authentication.${user}.sslmode`)
@@ -185,6 +190,7 @@ export function isSignedBy(certificate: X509Certificate, authority: X509Certific
   return certificate.checkIssued(authority) && certificate.verify(authority.publicKey)
 }
 
+/** An expired certificate is an error, which fails `--validate-config`, only where the members verify it. */
 function validityFinding(one: X509Certificate, file: string, isVerified: boolean, nowMs: number): Fault | null {
   const [fromMs, untilMs] = [Date.parse(one.validFrom), Date.parse(one.validTo)]
   const day = (ms: number): string => `${new Date(ms).toISOString().slice(0, 16).replace('T', ' ')} UTC`

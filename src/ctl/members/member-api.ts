@@ -55,7 +55,8 @@ export function httpMemberApi(access: RestAccess, clock: Clock, version: string,
 
 /**
  * Returns why the agent that sent `status` may not be the intended member, or `null`. An agent that gave no status is accepted unless its address is
- * in doubt (`isInDoubt`), because a member that hangs may need the very request that follows, such as a restart.
+ * in doubt (`isInDoubt`), because a member that hangs may need the very request that follows, such as a restart. The check keeps a restart, reload
+ * or reinitialization from reaching the wrong member.
  */
 function wrongAddressee({ name, cluster, isInDoubt }: Addressee, status: MemberAnswer): string | null {
   const document = status.kind === 'answered' ? parseJson(status.body) : undefined

@@ -25,6 +25,7 @@ export function redactedFiles(
   )
   for (const document of [config.document, dynamic ?? {}, ...tags]) redaction.learn(document)
   const isOwn = config.scope === cluster
+  // Without the dynamic configuration its secrets are unknown and cannot be redacted, so the agents' texts, which may quote them, are left out.
   const mayQuoteAgents = dynamic !== null || (!collected.hasHeardAgent && view === null)
   const files: readonly File[] = [
     ['versions.txt', redaction.text([author, ...[...statuses].map(versionsOf).sort(), ''].join('\n'))],

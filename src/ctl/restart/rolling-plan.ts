@@ -54,7 +54,10 @@ export function nextRollingStep(group: Group, members: readonly LiveMember[], du
   return leader ? switchover(leader, members) : { kind: 'finished' }
 }
 
-/** Finds what would block the leader's switchover, so that the command fails before the first replica is restarted. */
+/**
+ * Finds what would block the leader's switchover, so that the command fails before the first replica is restarted. That is a lowered limit, a
+ * scheduled switchover, or the lack of a member that may lead.
+ */
 function leaderObstacle({ name, group, status }: LiveMember): string | null {
   const inPlace = `restart ${name} in place, without --rolling`
   const lowered = loweredLimits(status?.['pending_restart_reason'])

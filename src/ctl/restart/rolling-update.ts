@@ -22,7 +22,10 @@ import {
 import { awaitReturn, COME_BACK_MS, NOT_MEANT, type Restart, tellReason, textOf } from './rolling-restart.ts'
 
 const POLL_MS = 2000
-/** A replica that has just restarted needs some cycles to be a synchronous standby, and to have its logical slots. */
+/**
+ * A replica that has just restarted needs some cycles to be a synchronous standby, and to have its logical slots. So a refused switchover is
+ * repeated for this long before the command stops.
+ */
 const CANDIDATE_MS = 120_000
 
 type Action = Extract<RollingStep, { readonly member: LiveMember }>

@@ -87,6 +87,7 @@ const WORDS: StepWords = {
       `accepted a ${textOf(action) ?? 'request'}${aimed(undefined, candidate)}`,
     'dismiss request': ({ because: reason }) => `dismissed a request: ${textOf(reason) ?? 'its time is over'}`,
     demote: ({ mode }) => `began to demote itself${MODES[textOf(mode) ?? ''] ?? ''}`,
+    // How many routers held their clients before a planned stop, and how long that took.
     'let clients wait': ({ routers, held, open, tookMs }) => {
       const left = numberOf(open) ?? 0
       const unended = left === 0 ? '' : `; ${left} ${left === 1 ? 'transaction' : 'transactions'} had not ended`

@@ -68,6 +68,7 @@ export function memberActions(state: ClusterState, member: MemberState): readonl
   const actions: Action[] = []
   // In quorum mode a standby that is no voter can win an election, but a switchover to it is refused.
   const isVoter = state.sync?.voters.some((voter) => voter.toLowerCase() === name.toLowerCase()) ?? true
+  // An unfit member gets no button either, because it does not count as able to take over.
   if (member.takeover?.can && leader && isVoter)
     actions.push({
       name: 'switchover',

@@ -33,7 +33,8 @@ export function isLeaderChanging({ view, settings }: ClusterFacts, { report }: H
 }
 
 /**
- * Returns why the member's state may be about to change, as a phrase to follow its name. Returns `null` if it is settled or its key has expired.
+ * Returns why the member's state may be about to change, as a phrase to follow its name. Returns `null` if it is settled or its key has expired. A
+ * member that is silent, is cut off from the DCS or does not stream is unsettled too.
  */
 export function whyMemberIsUnsettled(facts: ClusterFacts, { name, report }: SeenMember): string | null {
   const key = memberNamed(facts.view, name)?.data

@@ -139,6 +139,7 @@ export const VERDICT_RULES: readonly VerdictRule[] = [
     isDataDiskFull(report) ? say('not-writable', `${name} leads, and its data disk is full: no table can grow.`) : null,
   ),
   ofLeader('the server of the leader refuses writes', ({ name, report }) => {
+    // Without free inodes PostgreSQL cannot create files, so that counts like wraparound or a read-only default.
     const refusal = report.problems.find((one) => one.code === 'writes_refused' || reasonsOf(one).includes('no_inodes'))
     return refusal ? say('not-writable', `${name} leads, but ${refusal.text.split(/[.:] /)[0]}.`) : null
   }),

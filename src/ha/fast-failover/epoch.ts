@@ -157,7 +157,9 @@ export class Epoch {
   /**
    * Ends the epoch. To revoke the leader key, a voter needs enough consents and the key's version from the heartbeats. So the epoch is over
    * when so many voters have released the primary that too few are left to consent, or when the key has a new version. Until then the guard
-   * stays bound, and limits the wait by killing the server.
+   * stays bound, and limits the wait by killing the server. If only the packets to this primary are dropped, its rewrite can still arrive on an
+   * idle connection. The voters must then assume that it takes writes, and wait for `ttl`. A release can do the same, but unanswered heartbeats
+   * usually occupy those connections.
    * @returns `null`: the agent is exiting
    */
   async disarm(): Promise<EpochEnd | null> {

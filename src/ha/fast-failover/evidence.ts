@@ -3,7 +3,9 @@ import { type Instant, LONG_AGO } from '../../cluster/time.ts'
 import type { NoteSilence } from './acknowledgements.ts'
 import { GUARD_SHARE, peerTiming, timeoutAdvice } from './timing.ts'
 
+/** Silences are reported for this long. The record is the leader's own, so a silence that caused a failover shows only in `matriarchctl why`. */
 const REPORTED_MS = 24 * 3_600_000
+/** For this long a silence counts against a short timeout, and a round trip counts for the recommended one. */
 const RECENT_MINUTES = 5
 /** The primary runs with the default timeout for this long before it changes to a shorter one. */
 const TRIAL_MS = 5000

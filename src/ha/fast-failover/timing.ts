@@ -21,6 +21,7 @@ export const ROUND_TRIP_SHARE = 6
  */
 export const GUARD_SHARE = 12
 
+/** The primary sends five heartbeats per timeout, or 12 a second if the timeout is below 1 s. */
 export function peerTiming(timeoutMs: number): PeerTiming {
   const sixth = Math.round(timeoutMs / ROUND_TRIP_SHARE)
   const intervalMs = isShortTimeout(timeoutMs) ? Math.round(PEER_LEASE_MS.min / 6) : Math.round(timeoutMs / 5)

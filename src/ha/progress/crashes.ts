@@ -18,6 +18,7 @@ export const NO_CRASHES: Crashes = { at: [], last: null }
 
 const WINDOW_MS = 300_000
 const LOOP_CRASHES = 3
+/** A crash loop lasts at least this long after its last crash, however quickly the crashes followed each other. */
 const QUIET_MS = 30_000
 
 /**

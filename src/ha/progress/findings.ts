@@ -124,6 +124,10 @@ function walStall({ flush }: Signals, { at, disk }: Sample): StallSign | null {
   return { cause: 'wal_stalled', since: flush.since, confirmed: false, detail }
 }
 
+/**
+ * An unanswered connection is confirmed as a stall by a postmaster in state T or D, or by other members that get no answer either. Unanswered
+ * queries alone are never confirmed.
+ */
 function noResponse({ silence, connectionWait }: Signals, sample: Sample, peersFail: boolean): StallSign | null {
   const { at, connection, process, lateAnswerAt = LONG_AGO } = sample
   const cause = 'not_responding'
@@ -149,6 +153,7 @@ function noResponse({ silence, connectionWait }: Signals, sample: Sample, peersF
   return { cause, since: silence.since, confirmed: false, detail: "PostgreSQL does not answer the agent's queries" }
 }
 
+/** The stall is confirmed only while no client commits, because a failover would lose the commits that cannot reach a standby. */
 function unreachable({ replies }: Signals, sample: Sample, peersFail: boolean): StallSign | null {
   if (replies?.peers !== 'fail' || lastedMs(replies, sample.at) < STALL_MS) return null
   // A server that is late for its own agent is late for the other members too, whatever the network does.
@@ -159,6 +164,7 @@ function unreachable({ replies }: Signals, sample: Sample, peersFail: boolean): 
   return { cause: 'unreachable', since: replies.since, confirmed: isIdle && peersFail, detail }
 }
 
+/** A probe can lack `dd`, a permission, disk space or the server's socket. That is only reported, because it says nothing about PostgreSQL. */
 function unavailable(probe: string, { last, settledAt }: ProbeState): StallSign | null {
   if (last?.kind !== 'unavailable') return null
   return {

@@ -18,6 +18,7 @@ export function restartForLostMemory(c: RestartScope & Pick<Cycle, 'settings' | 
   if (!stall || settings.paused || settings.primaryStallTimeoutMs === 0) return null
   if (probes.read()?.login?.fault !== 'shared memory') return null
   const now = clock.now()
+  // Like failovers after a stall, these restarts are limited to one in 10 minutes.
   if (loginRestartAt !== null && elapsedMs(loginRestartAt, now) < STALL_STEP_DOWN_INTERVAL_MS) return null
   if (beginRestart(c, null).kind !== 'begun') return null
   noteLoginRestart(memory, now)

@@ -121,6 +121,7 @@ async function planFailover(
     return { ...waiting, at: now, isDue: true }
   // While the failover waits for a successor to stream, no time is announced for it, unless the server is down.
   if (!isDown(c)) return waiting
+  // The server must have been down for a whole stall timeout. Once its crashes are too old for a loop, `primary_start_timeout` applies instead.
   const goneAt = later(c.memory.progress.crashes.ranAt ?? LONG_AGO, settings.primaryStallTimeoutMs)
   return { ...waiting, at: Math.max(at, goneAt) as Instant, isDue: isDue && now >= goneAt }
 }

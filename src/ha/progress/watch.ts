@@ -38,7 +38,10 @@ export const NO_PROGRESS_SEEN: Progress = {
 type Reporter = Pick<Ha, 'memory' | 'clock' | 'journal' | 'log' | 'probes'>
 type Watcher = Reporter & Pick<Ha, 'postgres' | 'actions'>
 
-/** The states in which a server is watched for stalls. A start, with its crash recovery, is limited by `primary_start_timeout` instead. */
+/**
+ * The states in which a server is watched for stalls. A start, with its crash recovery, is limited by `primary_start_timeout` instead. A server
+ * that is stopping stays watched, so a stall during a switchover or restart leads to a failover too.
+ */
 const WATCHED: readonly InstanceState[] = ['running', 'stopping', 'restarting', 'stop failed', 'restart failed']
 /** The pause between two test connections, each of which costs PostgreSQL a fork. A stopped or blocked postmaster is probed at once. */
 const CONNECTION_PAUSE_MS = 10_000

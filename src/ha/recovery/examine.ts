@@ -107,6 +107,7 @@ export async function compareWith(c: Scope & Pick<Cycle, 'journal' | 'log'>, sou
       switchpoint: found.switchpoint,
     },
   })
+  // The WAL that will be discarded is named first, and then the reason for a new copy.
   if (loss) log.warning(lossText(loss, name))
   if (misleads) log.warning(`${MISLED_REWIND}: a new copy is needed`)
   if (numberUsedTwice)

@@ -52,7 +52,10 @@ export interface ProgressFacts {
   readonly removeAfterMs: number
 }
 
-/** Which standbys have stopped confirming WAL, by this sample and the one before. Any progress of a standby restarts its stall timer. */
+/**
+ * Which standbys have stopped confirming WAL, by this sample and the one before. Any progress of a standby restarts its stall timer. PostgreSQL
+ * itself would wait until `wal_sender_timeout`. Even after a standby is dropped, commits in strict mode wait for at least one.
+ */
 export function judgeStandbys(before: ReplicationProgress | null, facts: ProgressFacts): ReplicationProgress {
   // A standby that disconnects keeps its entry, so that it cannot clear a stall by reconnecting.
   const standbys = new Map<string, StandbyProgress>()

@@ -67,7 +67,10 @@ function watchReload({ memory, settings, clock, view }: SyncScope, shown: string
   return later(ignoredSince, view.sync.voters.length > 0 ? settings.retryTimeoutMs : 0)
 }
 
-/** Builds the planner's policy. A new primary stops waiting for standbys if no member is left that could be one, or if its wait has timed out. */
+/**
+ * Builds the planner's policy. A new primary stops waiting for standbys if no member is left that could be one, or if its wait has timed out.
+ * Without strict mode the previous synchronous standbys get `retry_timeout` to reconnect, and commits wait for them meanwhile.
+ */
 function policyOf(c: SyncScope): Policy {
   const { awaitedSince, crashedLeader } = c.memory.sync
   return {
@@ -115,6 +118,7 @@ export async function prepareSyncForPromotion(c: Promoting): Promise<Preparation
   const { key, setting } = planPromotion(policy, before, c.name)
   // `waitOf` needs to know which member was the leader, so it is called before the `sync` key is overwritten.
   const wait = waitOf(c)
+  // Without strict mode a promotion waits at most `primary_start_timeout` for the checkpointer. Its commits then have one copy until that is free.
   const isPatient = isStrict || elapsedMs(wait.since, c.clock.now()) < c.settings.primaryStartTimeoutMs
   const isRequired = isPatient && needsProofToPromote(c, await observation(c))
   const isWritten = isQuorum && isStored(c, own) && isStored(c, key)

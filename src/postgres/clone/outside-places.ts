@@ -106,6 +106,7 @@ export async function setOldTablespaceAside(
 
 const SEES_FILE = `SELECT oid FROM pg_tablespace WHERE (pg_stat_file('pg_tblspc/' || oid || '/' || $1, true)).size IS NOT NULL`
 
+/** A directory is left over only if no running server uses it, and it holds nothing but what PostgreSQL puts there. */
 async function isLeftOver(place: string, entry: RegExp): Promise<boolean> {
   const entries = await readdir(place).catch((): string[] => [])
   return entries.length > 0 && entries.every((name) => entry.test(name)) && !(await isInUse(place))
@@ -135,7 +136,10 @@ async function isInUse(place: string): Promise<boolean> {
   return false
 }
 
-/** The option of pg_basebackup that puts the WAL into `wal_dir`, or into the directory that held it before; none if the copy would fail with it. */
+/**
+ * The option of pg_basebackup that puts the WAL into `wal_dir`, or into the directory that held it before; none if the copy would fail with it. In
+ * that case it warns, and the copy goes ahead.
+ */
 export async function walOption(
   { dataDir, walDir }: Pick<PostgresqlConfig, 'dataDir' | 'walDir'>,
   log: Log,

@@ -20,6 +20,7 @@ import { configurationLoadedAt, waitForLoad } from './pending-restart.ts'
 /** The HA cycle waits at most this long for the check of the files, in case the disk hangs. */
 const WAIT_MS = 1500
 const RELOAD_MS = 1000
+/** The pause before a repair is repeated. It doubles up to `LONGEST_PAUSE_MS` while the difference remains. */
 const FIRST_PAUSE_MS = 2000
 const LONGEST_PAUSE_MS = 60_000
 

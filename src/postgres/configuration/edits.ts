@@ -6,7 +6,10 @@ import { STANDBY_SLOTS } from './standby-slots.ts'
 const FOR_HA = [...ENFORCED_PARAMETERS, STANDBY_SLOTS, 'hot_standby_feedback', 'sync_replication_slots']
 const FOR_SYNC_MODE = ['synchronous_standby_names', 'synchronous_commit', 'restart_after_crash']
 
-/** The settings on which HA depends, as far as an edit of postgresql.conf has changed them. */
+/**
+ * The settings on which HA depends, as far as an edit of postgresql.conf has changed them. These are the recovery settings, the slot settings and
+ * the enforced parameters, and in a synchronous mode also those that decide when a commit is acknowledged or visible.
+ */
 export function editedHaSettings(written: string, present: string | null, isSyncMode: boolean): readonly string[] {
   const [before, after] = [settingsIn(written), settingsIn(present)]
   return [...new Set([...before.keys(), ...after.keys()])]

@@ -112,6 +112,7 @@ function inConfiguration(facts: EditFacts): readonly Finding[] {
   const misplaced = unknownKeys(config.local).filter(
     ({ path, message }) => message.startsWith('has no effect') && !isInForce(path, valueAt(config.local, path)),
   )
+  // An enforced parameter has one value for all members, so it has no effect in the section of one role.
   const ofRoles = Object.entries(config.postgresql.section).flatMap(([key, section]) =>
     key.startsWith('parameters_') && isObject(section) ? [...parametersFrom(section).keys()].filter(isEnforced) : [],
   )

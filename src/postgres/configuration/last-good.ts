@@ -18,6 +18,7 @@ import {
 import { mainFilePath } from './main-file.ts'
 import { type Parameters, valueOf, withParameters } from './parameters.ts'
 
+/** The file is in the data directory, so a new or rewound replica falls back to the values of its source. */
 const FILE = 'postgresql.parameters.accepted'
 
 /**

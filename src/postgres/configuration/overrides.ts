@@ -106,6 +106,7 @@ export class Overrides {
     const { files, log, problems, settings } = this.#parts
     const { parameters } = files.inForce
     const isLocalCommit = ['off', 'local'].includes(altered.get('synchronous_commit') ?? '')
+    // These overrides are reported as a problem, because they defeat synchronous mode or the configured access rules.
     const unsafe = [
       ...(this.#foreignSyncNames(altered) === null ? [] : [`${SYNC_NAMES} (synchronous mode is not in force)`]),
       ...(isLocalCommit && syncMode(settings()) !== 'off' ? ['synchronous_commit (commits wait for no standby)'] : []),

@@ -77,7 +77,8 @@ export class PasswordFile {
     const lines = keywords ? passwordLines(keywords) : []
     const sslpassword = keywords?.['sslpassword']
     if (lines.length === 0 && !sslpassword) return use({})
-    // libpq has no environment variable for `sslpassword`, and every user of the host could read it on the command line.
+    // libpq has no environment variable for `sslpassword`, and every user of the host could read it on the command line. So the tool gets it in a
+    // temporary service file.
     const service = sslpassword ? ['[matriarch]', `sslpassword=${sslpassword}`] : []
     const files = { pgpass: text(lines), service: text(service) }
     const places = [...scratchPlaces(), dirname(this.path)]

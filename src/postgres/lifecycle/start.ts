@@ -102,6 +102,7 @@ export async function launchWithFallback(
   let replayFailure: string | null = null
   const attempt = async (readsLog: boolean): Promise<StartOutcome | 'exited'> => {
     launch.log?.close()
+    // The log is read only after a failed attempt, so `status` quotes the FATAL line from the second one on. Lines that go to syslog are not seen.
     launch.log = readsLog ? await StartLog.before(config().postgresql.dataDir) : null
     const isLaunched = await launchServer(parts, { ...request, role }, launch, signal)
     replayFailure = isLaunched instanceof ReplayFailure ? isLaunched.message : null

@@ -11,6 +11,10 @@ const OPTIONS = '-c statement_timeout=10000 -c pg_stat_statements.track=none'
 const INVALID_PARAMETER = '22023'
 const INSUFFICIENT_PRIVILEGE = '42501'
 
+/**
+ * `doctor` compares each of these `settings` with the leader's (`setting_differs`), except `fsync` and `full_page_writes`, which must be on
+ * everywhere.
+ */
 const SERVER = `SELECT split_part(current_setting('server_version'), ' ', 1) AS version,
   current_setting('server_version_num') AS number, current_setting('dynamic_library_path') AS library_path,
   (SELECT json_object_agg(name, current_setting(name)) FROM pg_settings WHERE name IN ('archive_mode', 'fsync',

@@ -34,7 +34,10 @@ export interface RestoreSample {
   readonly isPromoting: boolean
 }
 
-/** For how long the archive is skipped. PostgreSQL tries its sources every 5 s, and needs two rounds to follow a new timeline. */
+/**
+ * For how long the archive is skipped. PostgreSQL tries its sources every 5 s, and needs two rounds to follow a new timeline. During a promotion
+ * the skip lasts until that has ended.
+ */
 export const SKIP_MS = 15_000
 const PAUSE_MS = 1000
 export const MISSING_WAL_FACTOR = 10

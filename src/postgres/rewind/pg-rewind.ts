@@ -88,6 +88,7 @@ function fetchLimitMs({ settings }: RewindContext): number | null {
   return settings().restoreCommandTimeoutMs * MISSING_WAL_FACTOR || null
 }
 
+/** A late segment counts as an outage of the archive and not as a fault of the data, so the rewind is only postponed. */
 function withLateArchive(context: RewindContext, result: RunResult, segment: string): SourceToolResult {
   const within = `within ${(fetchLimitMs(context) ?? 0) / 1000} s`
   return { ...result, outage: `pg_rewind needs ${segment}, and restore_command has not delivered it ${within}` }

@@ -117,7 +117,8 @@ function betterTarget({ members, route, now }: Facts): Target | null {
     best.isOfPartner === target?.isOfPartner &&
     last?.systemIdentifier === best.systemIdentifier &&
     recoveredAt(pictureOf(members, best)) > recoveredAt(last)
-  // A promoted standby cluster may also be on a lower timeline, if the last failovers of the lost site had not reached it.
+  // A promoted standby cluster may also be on a lower timeline, if the last failovers of the lost site had not reached it. It must have the same
+  // system identifier, and the router must have seen it as a standby cluster.
   const isPromoted =
     route.isOtherSiteStandby &&
     best?.isOfPartner !== target?.isOfPartner &&

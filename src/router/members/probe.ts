@@ -27,6 +27,7 @@ export function refusesConnections(
 
 /** The protocol's SSLRequest, which PostgreSQL answers without a login. */
 const SSL_REQUEST = Buffer.from([0, 0, 0, 8, 4, 210, 22, 47])
+/** A server that has not answered for this long counts as lost, and the router may disconnect its clients. */
 const SILENT_MS = 3000
 
 /**

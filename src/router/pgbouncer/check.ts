@@ -71,7 +71,8 @@ export function checkSettings(rows: readonly ConsoleRow[]): readonly CheckFindin
 }
 
 /**
- * Finds mistakes that clients would notice only when the primary moves.
+ * Finds mistakes that clients would notice only when the primary moves. These are a missing `%include` of the router's file, and old database
+ * entries beside it.
  * @param main the path of `pgbouncer.ini`
  */
 export async function checkFiles(

@@ -63,7 +63,7 @@ export async function deadServers(console: Console, clock: Clock): Promise<Serve
 
 /**
  * Before PgBouncer 1.24, a temporary timeout ends the hung clients. It would also end clients that are still queued for the new primary, so those
- * are served first.
+ * are served first. It still ends any other query older than `HUNG_S`. The hung clients fail somewhat later than they would on a direct connection.
  */
 async function endLongOnes(console: Console, clock: Clock, isLost: ServerFilter, count: number): Promise<void> {
   const waitWhile = (holds: () => Promise<boolean>, limitMs: number): Promise<unknown> =>
