@@ -101,7 +101,7 @@ async function originalInDataDirectory({ postgresql }: Config): Promise<string |
 /**
  * Removes the settings that only the agent may make from postgresql.auto.conf, which overrides the agent's file. For example, a forgotten
  * primary_conninfo there would make a standby follow a dead server (spec postgres.md 2.12). This happens only along with a write of
- * postgresql.conf. In a pause it happens only for a requested restart or a new upstream.
+ * postgresql.conf. In a pause it happens only for a requested restart, a new upstream or a promotion.
  * @param own the settings for a server that does not read the agent's file. A single write replaces them, so that no reload finds a standby
  * without a primary.
  */
