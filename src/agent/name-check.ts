@@ -31,7 +31,7 @@ export type NameVerdict =
 
 /**
  * Checks whether another agent runs under this member's name. An answer from its REST address proves that it does. Silence proves nothing,
- * so a key from another host has to expire first.
+ * so a key from another host has to expire first. If the key outlasts its longest lifetime, its agent is alive, and this one exits.
  */
 export async function awaitOwnName(check: NameCheck): Promise<NameVerdict> {
   const { name, peers, clock, log, signal } = check

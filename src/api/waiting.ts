@@ -18,6 +18,7 @@ export interface WaitingAgent {
   waitedMs(): number
 }
 
+/** Only `/liveness`, `/metrics` and the dashboard are served. Everything else, including the health checks, gets 503. */
 export async function waitingAnswer(
   agent: WaitingAgent,
   { method, path, segment, query }: Target & { readonly method: string },

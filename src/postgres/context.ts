@@ -76,6 +76,7 @@ export function createContext({ config, clock, log, problems, notify, agent }: S
       isSuperuser: (user) => isSuperuser(config(), user),
     }),
     passwordFile: new PasswordFile(config, log),
+    // These places take the marker if the parent of the data directory is read-only. A container can lose them at a restart.
     note: () => new WorkNote(config().postgresql.dataDir, [config().postgresql.configDir, ...home(), '/var/tmp']),
     originalUmask: process.umask(),
   }

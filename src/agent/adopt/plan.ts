@@ -141,6 +141,7 @@ function accessSteps({ file }: Facts, server: FoundServer, network: string): rea
   ]
 }
 
+/** An adopted standby gets a slot under its member name, so its former slot would retain WAL for ever. That one is dropped once it is inactive. */
 function oldSlot({ server, file, hasService, agentRuns }: Facts): readonly Step[] {
   const slot = server?.ownSlot ?? null
   const isOwn = slot === slotName(textForm(file.document['name'] ?? ''))

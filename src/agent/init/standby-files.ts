@@ -85,7 +85,8 @@ export function replicationOf(dynamic: JsonObject): ReplicationMode {
 
 /**
  * The roles arrive with the data, so their passwords are the first cluster's. The REST passwords are shared too, so that the same tools and
- * routers reach both sites. Raft gets a new password, so that no agent can join the wrong group.
+ * routers reach both sites. Raft gets a new password, so that no agent can join the wrong group. `pg_ident` and the local parameters are copied
+ * too, except those for archiving and the TLS files.
  */
 export function standbyFile(file: JsonObject, cluster: NewCluster, first: FirstCluster): JsonObject {
   const login = (...path: string[]): JsonObject => {

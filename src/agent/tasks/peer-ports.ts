@@ -24,7 +24,7 @@ interface Parts {
 
 /**
  * Checks that this member can reach the other members' ports. Standbys talk to each other only in a failover, so a firewall between them would
- * otherwise stay hidden until then.
+ * otherwise stay hidden until then. It does not log in to PostgreSQL, so it finds no fault in `pg_hba` or a password.
  */
 export class PeerPorts {
   readonly #parts: Parts

@@ -55,7 +55,7 @@ export function forgettingLoss(view: ClusterView): string | null {
 
 /**
  * The warning for `reinit`. Returns `null` if the member has no data, or if its WAL is a part of the leader's. It also returns `null` if no member
- * leads, because the agent then refuses the copy.
+ * leads, because the agent then refuses the copy. Otherwise it says how much diverged WAL the copy would give up, or that this is unknown.
  */
 export function newCopyLoss(view: ClusterView, member: Member): string | null {
   const leader = leaderMember(view)

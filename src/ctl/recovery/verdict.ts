@@ -76,6 +76,7 @@ function livingCluster({ own, peers }: RecoveryFacts): string | null {
   // Rebuilt hosts may have founded a Raft group of their own. Such a group does not count as a cluster unless it has data.
   const counts = ({ survey }: Peer): boolean =>
     survey.group === group || peers.some((peer) => peer.survey.group === survey.group && hasData(peer))
+  // A member that hears a Raft leader shows that a majority runs, which can elect a primary by itself.
   const led = [own, ...peers].find((peer) => peer.survey.hasLeader && counts(peer))
   return led ? `${nameOf(led)} hears a Raft leader, so a majority runs. See matriarchctl status on that host` : null
 }
@@ -125,6 +126,7 @@ function unfitSurvivor({ own: { host }, view }: RecoveryFacts): string | null {
     : null
 }
 
+/** Refuses beside a primary, and beside any PostgreSQL that answers without its agent, because that host is not lost. */
 function otherPrimary({ peers, strays }: RecoveryFacts): string | null {
   const primary = peers.find(({ host }) => host?.isPrimary)
   if (primary) return `${nameOf(primary)} runs as a primary. Run this on that host`
@@ -135,6 +137,10 @@ function otherPrimary({ peers, strays }: RecoveryFacts): string | null {
   return `PostgreSQL at ${address} ${what}, so that host is not lost. Start its agent or repair the network to its Raft port; or else stop that PostgreSQL`
 }
 
+/**
+ * The member with the most WAL must lead. So this also refuses if a member cannot be compared, because its WAL is unreadable or it has another
+ * database.
+ */
 function betterCopy(facts: RecoveryFacts): string | null {
   const own = facts.own.host
   const copies = followers(facts)

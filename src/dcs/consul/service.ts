@@ -161,6 +161,7 @@ function registration(id: string, name: string, data: JsonObject, options: Servi
     check: {
       http: new URL(`/${role}`, api).href,
       interval: options.checkInterval,
+      // Consul removes the service of a lost member once its check has failed for this long.
       DeregisterCriticalServiceAfter: `${(ttlMs / 1000) * 5}s`,
       ...(options.checkServerName === null ? {} : { TLSServerName: options.checkServerName }),
     },

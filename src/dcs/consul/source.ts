@@ -55,7 +55,8 @@ export class PrefixSource implements Source {
 
   /**
    * Lists the keys with a consistent read, which waits until the server has applied its whole Raft log. A restarted server answers other reads
-   * earlier, at first with an empty tree. Without a consistent read it would look like a server that was restored from an old backup.
+   * earlier, at first with an empty tree. Without a consistent read it would look like a server that was restored from an old backup. So whatever
+   * `consistency` says, this is used for the first read, and to repeat a read whose index has gone back.
    */
   async #listConsistently(budget: Budget): Promise<Listing | string> {
     return this.#read(await this.#deps.gateway.call(this.#request('', {}, 'consistent'), budget, 'persist'))

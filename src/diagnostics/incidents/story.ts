@@ -66,6 +66,6 @@ export interface Request {
   readonly at: number
   readonly action: 'switchover' | 'failover'
   readonly candidate: string | null
-  /** `matriarchctl recover` requested this failover. */
+  /** `matriarchctl recover` requested this failover. `why` calls it a disaster recovery. */
   readonly isRecovery?: boolean
 }

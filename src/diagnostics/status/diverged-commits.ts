@@ -58,7 +58,7 @@ function isRestore({ anchor }: Story): boolean {
 
 /**
  * Turns the warning about diverged commits into a note if the journals show that they were never acknowledged, or that `matriarchctl restore` undid
- * them.
+ * them. The dashboard's list of problems, the metrics and the alert make no such distinction.
  */
 export function withUnacknowledged(
   { problems, at }: { readonly problems: readonly Problem[]; readonly at: number },

@@ -1,7 +1,8 @@
 /**
  * Forecasts what would happen if one host were lost now. Writes go on only if three things hold without that host: the Raft group has a majority, a
  * member leads, and in strict mode that member has a standby. Who wins the election and who may be a standby is decided by the HA cycle's rules,
- * through ha/leadership/preview.ts. test/simulation/checks/forecast.test.ts compares the forecasts with simulated losses.
+ * through ha/leadership/preview.ts. test/simulation/checks/forecast.test.ts compares the forecasts with simulated losses. The forecast includes
+ * neither packet loss nor a failsafe promise that outlasts its outage.
  */
 
 import { type ClusterSettings, minimumSync, syncMode } from '../../cluster/settings/settings.ts'

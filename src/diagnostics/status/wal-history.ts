@@ -23,7 +23,10 @@ interface Context {
   readonly wallMs: number
 }
 
-/** WAL rate and replication lag as one member measured them. It uses what the HA cycle has queried anyway. */
+/**
+ * WAL rate and replication lag as one member measured them. It uses what the HA cycle has queried anyway. It is kept only in memory, so a restart
+ * of the agent erases it.
+ */
 export class WalHistory {
   #last: { readonly at: Instant; readonly lsn: number } | null = null
   readonly #recent: WalSample[] = []

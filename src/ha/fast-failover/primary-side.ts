@@ -244,7 +244,10 @@ export class PrimarySide {
     return releaseObstacle(this.#others()) ?? this.#evidence.obstacle(wantedMs, epoch, armedMs, this.#c.clock.now())
   }
 
-  /** @returns the new epoch, or the reason why arming failed */
+  /**
+   * Arming takes a round trip to enroll the voters, one DCS write, the guard's start, and a second round trip for the first heartbeat.
+   * @returns the new epoch, or the reason why arming failed
+   */
   async #arm(timeoutMs: number): Promise<Epoch | string> {
     const c = this.#c
     const others = this.#others()
@@ -297,6 +300,10 @@ export class PrimarySide {
       this.#lostVoters = { ...lost, names: lost.names.filter((one) => !voters.some(({ name }) => name === one)) }
   }
 
+  /**
+   * Why the epoch has to end; `null`: it goes on. A silent network looks like lost voters. So does a pause of this agent that outlasts the peer
+   * lease, or half of a timeout of 1 s or more.
+   */
   #outdated(epoch: Epoch, isReviewed: boolean, isExcused: boolean): string | null {
     const { guard } = this.#c
     // This is only a quick check of the guard. Each cycle makes the full one, in `lapse`.

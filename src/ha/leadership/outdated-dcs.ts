@@ -105,6 +105,7 @@ function unlistedTimeline(facts: AgeFacts): string | null {
   return isListed ? null : `no member that answers is on timeline ${trust.timeline}`
 }
 
+/** The waits count from when this member noticed the restore, because the lock may have been free for long before. */
 function waitBegin({ outdatedSeenAt, freeSince }: RaceFacts): Instant {
   return outdatedSeenAt ?? freeSince
 }

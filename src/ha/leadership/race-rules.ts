@@ -140,7 +140,8 @@ export type SuspensionFacts = OwnFacts & Pick<RaceFacts, 'position' | 'answers' 
 /**
  * Invariant: before a primary that fast failover has suspended resumes, it asks every member that may have replaced it (fast-failover/successor.ts).
  * That primary knows its voters. It also knows each member whose key has existed for `ttl`, because it reads the DCS before each renewal, and is
- * killed before its own key expires. It may not know a newer member, so such a member must wait.
+ * killed before its own key expires. It may not know a newer member, so such a member must wait. There is no wait after a clean shutdown, if the
+ * primary's agent reports a standby or a stopped server, or if the primary's host refuses the connection.
  */
 export const unknownToSuspendedPrimary: Rule<SuspensionFacts> = {
   name: 'a member that has just appeared does not replace a primary that fast failover may have suspended',

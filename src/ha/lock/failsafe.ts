@@ -106,7 +106,8 @@ export function endOutage(ha: Pick<Ha, 'memory'>): void {
 
 /**
  * Ends a promise once its primary has published the end of the outage. Otherwise a switchover or a fast failover soon afterwards would
- * leave the cluster without a leader for the rest of `ttl`.
+ * leave the cluster without a leader for the rest of `ttl`. That still happens if this member has missed the end of one outage before the next
+ * began.
  */
 export function endNeedlessPromise(ha: Pick<Ha, 'memory'>, view: ClusterView): void {
   const { leader, promisedFor } = ha.memory.failsafe

@@ -32,7 +32,8 @@ export function withPromisedLeader(known: Known, read: ClusterView): ClusterView
 
 /**
  * The member entry by which a replica follows the sender of a failsafe request. If the sender must not be followed, the result is `null` or an
- * entry without an address.
+ * entry without an address. A sender without a current member key is followed only if the failsafe record has its REST address. If the DCS names a
+ * later leader, the sender must also have asked for a whole `ttl`.
  */
 function memberOf(sender: Sender, { failsafe, store, settings }: Known, read: ClusterView): Member | null {
   const { name, apiUrl } = sender

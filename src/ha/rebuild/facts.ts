@@ -31,7 +31,8 @@ export function getsWal(seen: Observation): boolean {
 }
 
 /**
- * The servers that this standby's agent asks for the WAL that the standby waits for.
+ * The servers that this standby's agent asks for the WAL that the standby waits for. They are the leader and its own upstream; the search also
+ * tries `restore_command`. A server whose start fails or does not finish counts as waiting too.
  * @returns `null`: the standby does not wait, it has no running leader or no upstream, or its history has to be repaired first
  */
 export function walWanted(c: FactScope, seen: Observation | null): WalSearchRequest | null {
@@ -69,6 +70,8 @@ export async function proveData(
   const isWithin = bound.timeline <= theirs.timeline && (end ?? bound.lsn) <= theirs.lsn
   if (verdict === 'replaceable' && found.because === 'same-timeline' && isWithin) return 'replaceable'
   if (found.needed) return 'unproven'
+  // A rewound member needs the WAL from the fork on, which a leader that was itself copied later lacks. Such a member may be rebuilt after further
+  // failovers too, as long as it has not diverged again.
   if (blocksStart) return 'inconsistent'
   return c.postgres.isAlive() && theirs.timeline > local.timeline ? 'superseded' : 'unproven'
 }

@@ -95,6 +95,7 @@ export function judgeRebuild(facts: RebuildFacts): RebuildVerdict {
   return { kind: facts.turn.kind === 'go' ? 'rebuild' : 'claim', text }
 }
 
+/** The pause between rebuilds that change nothing grows from 10 minutes to a day. A restart of the agent resets it. */
 const FIRST_PAUSE_MS = 600_000
 const PAUSE_MAX_MS = 86_400_000
 

@@ -36,7 +36,10 @@ export function mayHoldRealData(verdict: DataVerdict | undefined): boolean {
   return verdict === 'other-system' || verdict === 'unreadable-wal' || verdict === 'more-wal'
 }
 
-/** Whether the data may be replaced only if an operator asks for it. */
+/**
+ * Whether the data may be replaced only if an operator asks for it. Unreadable WAL includes damage that valid WAL follows, whose commits no
+ * comparison would see.
+ */
 export function staysOut(verdict: DataVerdict | undefined): boolean {
   return verdict === 'other-system' || verdict === 'unreadable-wal'
 }
@@ -48,7 +51,10 @@ const DOUBTS: Readonly<Record<Exclude<DataVerdict, 'replaceable'>, string>> = {
   unproven: 'nothing proves that the leader has its commits',
 }
 
-/** What to do about a member that cannot follow. @param advice what helps if its data are replaceable */
+/**
+ * What to do about a member that cannot follow. A remedy that gives up its data, such as `reinit`, is advised only if they are `replaceable`.
+ * @param advice what helps if its data are replaceable
+ */
 export function adviceOn(verdict: DataVerdict | undefined, advice: string): string {
   if (verdict === 'replaceable') return advice
   return `It may hold the real data: ${DOUBTS[verdict ?? 'unproven']}. Copy its data directory, then see docs/data-safety.md`

@@ -127,7 +127,8 @@ export function noteLoss(c: Pick<Ha, 'memory' | 'journal'>, by: string): void {
 
 /**
  * Saves and reports the commits that only this stopped server has, before its data are overwritten. The rejoin goes on even if that fails,
- * because a cluster without its replica risks more commits than these.
+ * because a cluster without its replica risks more commits than these. It runs before a rewind, before a new copy, and for both
+ * `remove_data_directory_*` settings.
  */
 export async function saveDivergedWal(
   ha: Pick<Ha, 'memory' | 'recovery' | 'journal' | 'log'>,

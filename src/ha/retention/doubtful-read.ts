@@ -35,7 +35,7 @@ export function doubtFrom(before: LastRead, now: Instant, ttlMs: number): ReadDo
 
 /**
  * Whether the DCS is still distrusted after it lost keys. Only a later successful read ends that, not time alone, because slots are also
- * managed while the DCS does not answer.
+ * managed while the DCS does not answer. The distrust lasts for at least `ttl`.
  */
 function isDoubted({ doubt, trust }: LastRead): boolean {
   return trust.readAt < doubt.until

@@ -24,7 +24,10 @@ const RELOAD_MS = 1000
 const FIRST_PAUSE_MS = 2000
 const LONGEST_PAUSE_MS = 60_000
 
-/** Repairs the configuration of a running server after another program has changed its files. */
+/**
+ * Repairs the configuration of a running server after another program has changed its files. An edit that is reloaded and undone between two cycles
+ * can go unnoticed.
+ */
 export class Drift {
   readonly #parts: RunningParts
   #checked: Observation | null = null

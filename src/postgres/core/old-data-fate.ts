@@ -26,7 +26,10 @@ export function worthOf(data: OldData): Worth {
   return own === null ? 'unidentified' : 'replaceable'
 }
 
-/** @param obstacle why the data cannot stay beside the copy; `null`: they can */
+/**
+ * Data whose control file is unreadable are kept for good where there is room, because nothing shows which database they hold.
+ * @param obstacle why the data cannot stay beside the copy; `null`: they can
+ */
 export function fateByRoom(worth: Exclude<Worth, 'disposable'>, obstacle: string | null): OldDataFate {
   if (obstacle === null) return { kind: worth === 'replaceable' ? 'replaced' : 'kept' }
   if (worth !== 'precious') return { kind: 'overwritten' }

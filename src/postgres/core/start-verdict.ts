@@ -35,6 +35,11 @@ export interface OriginFacts {
 
 export type Origin = 'marked' | 'other' | 'unknown'
 
+/**
+ * Whether the data are the marked ones, or others that a DBA has restored in their place. Other data have no sign of the work, and as a rule have
+ * another backup's label or have run as a primary since. A replica method's label is not known, so only the second proof counts for it. After
+ * pg_rewind or a replica method, the control file must also be a new file.
+ */
 export function originOf(facts: OriginFacts): Origin {
   const { writer, label } = facts
   // The database of an unfinished setup works, so a DBA may have started it and put data into it.
@@ -99,7 +104,8 @@ function afterRewind({ replacements, rewind, isStartAsked }: MarkedFacts): Start
 
 /**
  * Whether the remains of the unfinished work may be cleared away. That normally needs a leader to copy from. But a bootstrap and a copy from a
- * backup need no leader, so their remains must not block the next attempt.
+ * backup need no leader, so their remains must not block the next attempt. Without a leader, a database that cannot be traced to that work stays,
+ * because it may be a DBA's restore.
  */
 function isDispensable({ replacements, writer, content, origin }: MarkedFacts): boolean {
   if (replacements === 'leader') return true

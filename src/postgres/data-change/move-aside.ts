@@ -81,6 +81,7 @@ export async function moveLinkedPlaces(
 ): Promise<void> {
   for (const { link, target } of await linkedPlaces(directory)) {
     if (target.endsWith(suffix) || isInside(target, dataDir)) continue
+    // The new link is made under another name and renamed over the old one, so that a crash never leaves the data without a link.
     const staged = join(directory, 'matriarch.link')
     await rm(staged, { force: true })
     await symlink(await renameAside(target, suffix, older), staged)

@@ -89,6 +89,8 @@ export class DivergedWalKeeper {
       return null
     }
     const { lastCommitAt } = tally
+    // The leader's history shows a PITR even to a standby cluster. It excuses the commits only if all were read, because an unread one may be
+    // later.
     const isUndone = leader && error === null && lastCommitAt !== null && isUndoneByPitr(leader, fork, lastCommitAt)
     const report: DivergedWal = {
       ...blank,

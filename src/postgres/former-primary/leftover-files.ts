@@ -27,7 +27,7 @@ interface Folder {
 
 /**
  * A leftover behind the OID counter is not found, nor one on a replica that has copied it. After an OID wraparound, a false suspicion can cost a
- * needless copy.
+ * needless copy. The check also finds nothing where `pg_class` or the WAL is unreadable, as with encryption.
  * @returns the suspect files of a stopped primary, as paths from the data directory
  */
 export async function findLeftovers(

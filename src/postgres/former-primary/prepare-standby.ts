@@ -57,6 +57,7 @@ export async function prepareStandby(
     await replayOwnWal(parts, launch, signal)
     point = 'right'
   }
+  // The slot is removed only when the server follows a leader, because a server without an upstream may be promoted again.
   if (launch.hasUpstream) await dropConflictSlot(path)
   if (point === 'right' && suspects.length === 0 && !(await hasConflictSlot(path))) return forgetFormerPrimary(path)
   // A failure to write the note is only logged, because a full disk must not keep the server from being promoted.

@@ -9,6 +9,7 @@ import { readText } from '../files.ts'
 const TAIL_BYTES = 256 * 1024
 /** The longest error text. A problem has at most 300 characters, including the words that introduce the error. */
 const ERROR_MAX = 210
+/** The least time between two reads of the log, by whether an error is known, and between two trials, each of which writes to the repository. */
 const PAUSE_MS = { found: 60_000, missing: 5000, trial: 60_000 }
 /** PostgreSQL inherits the agent's stderr. That can be read back only if it is a regular file, not journald or a container runtime. */
 const OWN_STDERR = '/proc/self/fd/2'

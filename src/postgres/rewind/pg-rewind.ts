@@ -29,7 +29,7 @@ const FETCHES_WAL = '--restore-target-wal'
 /** The temporary name of a segment that is being restored. PostgreSQL uses the same name, and deletes such a file if it is left over. */
 const ARRIVING = 'RECOVERYXLOG'
 const LOOK_MS = 500
-/** How libpq of any version reports a connection that was refused or lost. */
+/** How libpq of any version reports a connection that was refused or lost. Such a failure only postpones the rewind. */
 const NO_CONNECTION =
   /(?:FATAL: |connection to server |could not (?:connect to|translate host|make a writable|(?:receive|send) data)|server closed the connection|no connection to|fe_sendauth|SSL (?:SYSCALL|error|connection))/
 

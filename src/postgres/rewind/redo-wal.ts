@@ -9,6 +9,7 @@ import { errorText, exists, readText } from '../files.ts'
 
 /** The number is limited because each held segment takes a file descriptor. */
 const HELD_MAX = 2000
+/** A segment has this name while it is written back, so that PostgreSQL never finds half of one. */
 const UNFINISHED = 'pgsql_tmp.matriarch_redo'
 
 /**

@@ -35,7 +35,8 @@ export function walFilesIn(files: readonly string[], { from, to }: WalRange, seg
 }
 
 /**
- * Why this standby could not decode from a copy of the slot; `null`: it could. This is checked first, because making a copy restarts PostgreSQL.
+ * Why this standby could not decode from a copy of the slot; `null`: it could. This is checked first, because making a copy restarts PostgreSQL. A
+ * copy that was given up with its WAL on a full disk may thus have to wait until the consumer has caught up.
  * @param fetchable how much WAL before `oldest` can still be fetched
  */
 export function copyObstacle(original: Original | undefined, oldest: number | null, fetchable: number): string | null {

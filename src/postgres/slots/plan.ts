@@ -130,7 +130,10 @@ function changed(slot: SlotFact, want: WantedSlot, input: PlanInput): SlotStep[]
   return isObject(entry) && entry['type'] === 'physical' ? [step] : [{ kind: 'leave-last', name: slot.name }]
 }
 
-/** Whether this may be the last copy of a configured logical slot. Only removing its entry gives such a slot up. */
+/**
+ * Whether this may be the last copy of a configured logical slot. Only removing its entry gives such a slot up. A standby's copy is not the last
+ * while the primary has the slot, or once the DCS no longer records it.
+ */
 function isLastCopy(slot: SlotFact, { situation, observation, records }: PlanInput): boolean {
   const { settings } = situation
   if (slot.type !== 'logical' || givesUpLogicalSlots(settings) || !isConfigured(settings, slot.name)) return false

@@ -77,6 +77,7 @@ export class SlotSteps {
   async #perform(step: SlotStep, signal: AbortSignal): Promise<boolean> {
     switch (step.kind) {
       case 'drop':
+        // A logical slot whose definition has changed is dropped only if its replacement can be created, so that a typo does not cost the slot.
         if (step.successor && !(await this.#canCreate(step.successor, signal))) return false
         await this.#drop(step.name, step.message, signal)
         return true

@@ -68,6 +68,7 @@ const FASTEST_BYTES_PER_MS = 500_000
 const MIN_PAUSE_MS = 250
 const STATEMENT_LIMIT_MS = 5000
 const REPAIR_LIMIT_MS = 600_000
+/** The backoff after a repair that has freed nothing. Each such attempt is logged. */
 const PAUSES_MS = { first: 1000, most: 30_000 }
 
 const EVICT = 'SELECT pg_terminate_backend(active_pid) FROM pg_replication_slots WHERE slot_name = $1 AND active'

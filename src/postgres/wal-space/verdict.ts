@@ -93,6 +93,7 @@ export function judgeWal(facts: WalFacts): WalVerdict {
   const isWorth = (gain: number, wanted: number): boolean => isShort && gain >= Math.max(wanted, 2 * segmentBytes)
   const holder = all.find(({ kind }) => isShort || (kind !== 'checkpoint' && kind !== 'wal_keep_size')) ?? null
   // A restartpoint does not wait for the archiver, unless archive_mode is `always`.
+  // So none is forced on a former primary with unarchived WAL. On any standby it frees WAL only up to the primary's last checkpoint.
   const risksArchive = users.inRecovery && !users.archivesAsStandby && all.some(({ kind }) => kind === 'archiver')
   const heldBytes = Math.max(0, users.end - (holder?.position ?? users.end))
   return {

@@ -38,6 +38,7 @@ interface SuccessionDeps extends Pick<NodeDeps, 'host'> {
 }
 
 const FILE = 'successor'
+/** How often a member that has a reason to ask its peers about a successor does so. */
 const LOOK_EVERY_MS = 1000
 const ANSWER_MS = 3000
 /**
