@@ -209,7 +209,7 @@ export class PrimarySide {
     const begunAt = clock.now()
     this.#evidence.measureAt(intervalMs, begunAt)
     // If this host leads Raft and is lost, a revocation would wait longer for Raft's election than for the short timeout. So Raft's leadership
-    // is handed on.
+    // is handed on to another voter as soon as the primary begins to measure the silences.
     if (isShortTimeout(wantedMs)) void this.#c.handOnRaft?.()
     let [invitedAt, sentAt, stalledAt] = [begunAt, begunAt, LONG_AGO]
     this.#reviewedAt = LONG_AGO
