@@ -107,14 +107,15 @@ test("PostgreSQL's tools get sslpassword without it being on their command line"
   const client = authority.signed('certified')
   const files = `sslcert=${client.certfile} sslkey=${authority.encryptedKey(client, 'open sesame')}`
   const conninfo = `host=127.0.0.1 port=${cluster.port} user=certified dbname=postgres sslmode=require ${files}`
-  const user = await new PasswordFile(() => ({}) as Config, new LogBook()).lend(
-    { sslpassword: 'open sesame' },
-    async (env) =>
-      execFileSync(join(await postgresBinDir(), 'psql'), ['-XAtwc', 'SELECT current_user', conninfo], {
-        env: { ...process.env, ...env },
-        encoding: 'utf8',
-        timeout: 20_000,
-      }),
+  const user = await new PasswordFile(
+    () => ({ postgresql: { pgpass: '/nonexistent/pgpass' } }) as Config,
+    new LogBook(),
+  ).lend({ sslpassword: 'open sesame' }, async (env) =>
+    execFileSync(join(await postgresBinDir(), 'psql'), ['-XAtwc', 'SELECT current_user', conninfo], {
+      env: { ...process.env, ...env },
+      encoding: 'utf8',
+      timeout: 20_000,
+    }),
   )
   assert.equal(user.trim(), 'certified')
 })
