@@ -113,6 +113,10 @@ export function primaryAmong(answers: readonly PeerStatus[]): PeerStatus | undef
   return answers.find((peer) => peer.kind === 'reachable' && !peer.inRecovery)
 }
 
+export function stoppedAmong(answers: readonly PeerStatus[]): readonly string[] {
+  return answers.filter((peer) => peer.kind === 'unreachable' && peer.stopped).map(({ name }) => name)
+}
+
 /** The member that had the lock last, as far as this member has seen. */
 export function formerLeader({ lockedView }: Pick<OwnFacts, 'lockedView'>): string | null {
   return lockedView?.leader?.name ?? null

@@ -11,7 +11,7 @@ import type { Cycle } from '../world.ts'
 import { type Asker, askMembers, askMembersUntil, FORMER_LEADER_MS, noteAnswers } from './ask-members.ts'
 import { standbyToCatchUpFrom } from './catch-up.ts'
 import { areAnswersEnough, haveEnoughVotersAnswered, mayDoWithoutSome } from './enough-answers.ts'
-import { formerLeader, type OwnFacts, type OwnServer, type RaceFacts } from './facts.ts'
+import { formerLeader, type OwnFacts, type OwnServer, type RaceFacts, stoppedAmong } from './facts.ts'
 import { asksFailsafeRecord } from './failsafe-members.ts'
 import { livingPrimary, noteFreeLock, noteRace } from './free-lock.ts'
 import { otherAddresses, otherMembers, withEveryCommit } from './known-members.ts'
@@ -86,11 +86,8 @@ async function askAll(c: ElectionSources, own: OwnFacts): Promise<RaceFacts> {
     gaveWayAt,
   }
   const asking = askOthers(c, before)
-  const handedOver = asking.then(
-    (said) => stoppedLeader(own, said),
-    () => null,
-  )
-  const [unattended, answers] = await Promise.all([unattendedServer(c, handedOver), asking])
+  const stopped = asking.then(stoppedAmong, () => [])
+  const [unattended, answers] = await Promise.all([unattendedServer(c, stopped, own.request?.leader), asking])
   const now = c.clock.now()
   noteTimelines(c.memory, answers)
   const { doubt } = c.memory.wal
@@ -100,11 +97,6 @@ async function askAll(c: ElectionSources, own: OwnFacts): Promise<RaceFacts> {
   const wasCutOff = elapsedMs(returnedAt, own.freeSince) < own.settings.retryTimeoutMs
   const isFirstVacancy = own.isFirstVacancy || (wasCutOff && missesStandby(facts))
   return { ...facts, isFirstVacancy, ...noteRace(c.memory, answers, found, now) }
-}
-
-function stoppedLeader({ request }: OwnFacts, answers: readonly PeerStatus[]): string | null {
-  const answer = answers.find(({ name }) => name === request?.leader)
-  return answer?.kind === 'unreachable' && answer.stopped ? answer.name : null
 }
 
 /** After a fast failover has revoked the leader key, a silent voter holds up the race for this long, if the other voters are a quorum. */

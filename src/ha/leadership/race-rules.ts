@@ -6,6 +6,7 @@ import { later } from '../../cluster/time.ts'
 import { isQuorumActive, isSyncActive } from '../sync/active.ts'
 import { walOf } from './dcs-trust.ts'
 import type { OwnFacts, RaceFacts, SignOfPrimary, UnattendedServer } from './facts.ts'
+import { stoppedAmong } from './facts.ts'
 import { isLeftOut, possiblePrimaryWithoutStore } from './failsafe-members.ts'
 import { wasWinnerPromoted } from './last-leader.ts'
 import { oldTimeline, tooFarBehind } from './member-rules.ts'
@@ -124,11 +125,12 @@ const primarySeenByOthers: RaceRule = {
   prevents: 'Two servers take writes, because the one standby that cannot reach the old primary takes it for lost.',
   judge({ answers, unattended, revokedLeader, now }) {
     const isStopped = unattended?.role === 'not-running' || unattended?.role === 'standby'
-    const settled =
-      unattended && !revokedLeader && (isStopped || isAttended(unattended, answers)) ? unattended.name : null
+    const known = unattended && (isStopped || isAttended(unattended, answers)) ? [unattended.name] : []
+    // A revoked leader only counts as stopped, and was not asked.
+    const settled = [...known, ...stoppedAmong(answers)].filter((name) => name !== revokedLeader)
     const witness = answers
       .filter((peer) => peer.kind === 'reachable')
-      .find(({ seesPrimary }) => seesPrimary && seesPrimary !== settled)
+      .find(({ seesPrimary }) => seesPrimary && !settled.includes(seesPrimary))
     if (!witness) return null
     const because = `${witness.name} has seen ${witness.seesPrimary} run as a primary less than ttl ago; start its agent, or stop it`
     return polling(now, waitWithoutEnd('living primary', because, warning(`Not taking the lock: ${because}`)))

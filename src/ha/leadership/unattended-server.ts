@@ -20,7 +20,8 @@ const PATIENT_MS = 3000
 /**
  * A primary may have lost its agent, and with it the leader key, and go on taking writes because no guard stops it. Only the server itself
  * can say whether it still runs, so this asks it.
- * @param handedOver the leader of a switchover, once its agent has said that its server is stopped
+ * @param stopped the members whose agents have said that their servers are stopped
+ * @param handingOver the leader of a switchover
  * @returns `null`: nothing suggests that there is such a primary
  */
 export async function unattendedServer(
@@ -38,8 +39,10 @@ export async function unattendedServer(
     | 'probes'
     | 'fastFailover'
   >,
-  handedOver: Promise<string | null> = Promise.resolve(null),
+  stopped: Promise<readonly string[]> = Promise.resolve([]),
+  handingOver: string | null = null,
 ): Promise<UnattendedServer | null> {
+  const handedOver = stopped.then((names) => names.find((one) => one === handingOver) ?? null)
   // The suspected primary is remembered, because a member that stands back stops streaming, and the arriving WAL may have been the only sign of
   // it.
   const seen = await observation(c)
@@ -54,8 +57,9 @@ export async function unattendedServer(
   if (!found) return null
   const { suspect } = found
   const { name, sign, leaseUntil } = suspect
-  // A server that refuses the login of this check, or is too busy for it, shows in other ways that it runs.
-  const isUnsure = found.role === 'unknown' && !c.settings.standbyCluster && (await handedOver) !== name
+  // A server that refuses the login of this check, or is too busy for it, shows in other ways that it runs. But one that only waits for its
+  // archiver after a shutdown replies too, and its agent says so.
+  const isUnsure = found.role === 'unknown' && !c.settings.standbyCluster && !(await stopped).includes(name)
   const role = isUnsure && (await found.replies) ? 'primary' : found.role
   const hasSentWal = isUnsure && isSender(suspect, seen) && isReceiving(c.memory, seen)
   // At the first look, that WAL may be from before the lease guard stopped the server.
