@@ -79,7 +79,7 @@ Every run is in [failover.jsonl](failover.jsonl). A cell counts the runs of the 
 | \`host-silent\`, \`standby-silent\` | The host is unplugged and its processes are killed, so it sends neither an answer nor a reset. Its agent starts again when commits have resumed, and "streams again" counts from then. |
 | \`agent-killed\` | The agent gets SIGKILL, and is not started again until another member commits. |
 | \`partition\` | The primary reaches neither its standbys nor the DCS, but its clients reach it. |
-| \`disk-hung\` | \`fsfreeze\` blocks the writes to the primary's disk, which also holds its Raft log, until commits resume or for ${HANG_MS / 1000} s. Each run is a first stall: a second one within 10 minutes causes no failover. |
+| \`disk-hung\` | \`fsfreeze\` blocks the writes to the primary's disk, which also holds its Raft log, until commits resume or for ${HANG_MS / 1000} s. Each run is the first stall in 10 minutes. |
 | \`dcs-outage\` | No packet reaches etcd, or the Raft port of any member. |
 | \`site-lost\` | \`init\` gets five members, in sites of two, two and one, with \`synchronous_cross_site: remote_only\`. The primary's host and the other one in its site go silent. Patroni ignores the sites. |
 | \`second-loss\` | \`init\` gets five members. The primary's host goes silent, and then that of its successor. The time counts from the second loss. |
