@@ -34,7 +34,6 @@ export type PeerLeaseContext = PeerLeasePorts &
     | 'actions'
     | 'postgres'
     | 'sql'
-    | 'recovery'
     | 'probes'
     | 'dcs'
     | 'peers'
