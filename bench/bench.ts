@@ -61,7 +61,7 @@ export class Bench {
   /** @param label a capital letter that no other cluster of this process has */
   static async create(options: BenchOptions, machine: Machine, label: string): Promise<Bench> {
     const { agent, conditions, members } = options
-    const { load, dcs, timing } = conditions
+    const { load, dcs, timing, roundTripMs = 0 } = conditions
     const checkout = await checkoutOf(agent)
     const settings = { ...(agent !== 'patroni' && { fast_failover: hasFastFailover(agent) }), ...conditions.settings }
     if (dcs !== null) {
@@ -85,6 +85,7 @@ export class Bench {
       machine: { ...machine, disk, faketime: null, syncs: options.slowsSyncs ?? 'no sync is slowed down here' },
       quickStart: members,
       stores: agent === 'patroni' ? ['etcd1'] : [],
+      roundTripMs,
       label,
     })
     for (const member of world.cluster.members) await adapt(world.cluster, member, parametersFor(load), settings)

@@ -12,6 +12,8 @@ export interface Conditions {
   /** The DCS of a plain cluster (asynchronous, built by the test harness), or `null` for the quick start's cluster. */
   readonly dcs: StoreKind | null
   readonly timing: Timing
+  /** The round trip between every two hosts, including that of etcd. Clients have none. */
+  readonly roundTripMs?: number
   /** Dynamic settings that replace those of the cluster. */
   readonly settings: Readonly<Record<string, unknown>>
 }

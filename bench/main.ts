@@ -49,6 +49,7 @@ from which failover.md and the table in README.md are written. So a table can be
   --side-by-side N    each agent gets N clusters, and all of them have their faults at the same time; for runs that mostly wait
   --load NAME         ${LOADS.join(', ')} (default idle)
   --busy-seconds N    how long a busy cluster works before each event (default 40)
+  --round-trip MS     between every two hosts, including that of Patroni's etcd; clients have no delay
   --set KEY=VALUE     a dynamic setting of all clusters; may be repeated
   --ttl, --loop-wait, --retry-timeout   seconds (default 30, 10, 10)
   --router            one more client writes through PgBouncer and matriarch router
@@ -69,6 +70,7 @@ const OPTIONS = {
   'side-by-side': { type: 'string' },
   load: { type: 'string', default: 'idle' },
   'busy-seconds': { type: 'string', default: '40' },
+  'round-trip': { type: 'string' },
   set: { type: 'string', multiple: true },
   dcs: { type: 'string' },
   router: { type: 'boolean', default: false },
@@ -144,8 +146,9 @@ function conditionsOf(options: Values, chosen: readonly Scenario[]): Conditions 
   const dcs = options.dcs === undefined && !needsPlain ? null : oneOf('--dcs', options.dcs ?? 'etcd3', STORE_KINDS)
   for (const { name, stores } of chosen) if (stores) oneOf(`--dcs for ${name}`, dcs ?? '', stores)
   const load = oneOf('--load', options.load, LOADS)
-  if (dcs !== null && (options.router || load === 'mixed'))
-    throw new Error("--router and --load mixed need the quick start's cluster: leave out --dcs")
+  const roundTrip = options['round-trip']
+  if (dcs !== null && (options.router || roundTrip !== undefined || load === 'mixed'))
+    throw new Error("--router, --round-trip and --load mixed need the quick start's cluster: leave out --dcs")
   return {
     load,
     busySeconds: load === 'busy' ? positive('--busy-seconds', options['busy-seconds']) : 0,
@@ -155,6 +158,7 @@ function conditionsOf(options: Values, chosen: readonly Scenario[]): Conditions 
       loopWait: positive('--loop-wait', options['loop-wait']),
       retryTimeout: positive('--retry-timeout', options['retry-timeout']),
     },
+    ...(roundTrip !== undefined && { roundTripMs: positive('--round-trip', roundTrip) }),
     settings: Object.fromEntries((options.set ?? []).toSorted().map(settingOf)),
   }
 }

@@ -39,11 +39,12 @@ export function seconds(ms: number): string {
 }
 
 /** What differs from the idle quick start's cluster. */
-export function specialOf({ load, busySeconds, dcs, timing, settings }: Conditions): readonly string[] {
+export function specialOf({ load, busySeconds, dcs, timing, roundTripMs, settings }: Conditions): readonly string[] {
   const { ttl, loopWait, retryTimeout } = timing
   return [
     ...{ idle: [], mixed: ['mixed load'], busy: [`busy for ${busySeconds} s`] }[load],
     ...(dcs === null ? [] : [`plain cluster with ${dcs === 'etcd' ? 'etcd v2' : dcs}`]),
+    ...(roundTripMs === undefined ? [] : [`round trip of ${roundTripMs} ms`]),
     ...(isDeepStrictEqual(timing, DEFAULT_TIMING)
       ? []
       : [`\`ttl\` ${ttl}, \`loop_wait\` ${loopWait}, \`retry_timeout\` ${retryTimeout}`]),

@@ -7,7 +7,7 @@ const RELAY_PORT = 12_379
 
 /**
  * Delays every answer of a DCS server to its clients, by redirecting new connections to a relay on its host. Traffic
- * between the servers is not delayed. This needs no `tc netem` in the kernel.
+ * between the servers is not delayed.
  * @returns the relay; the redirection ends with the host
  */
 export async function delayAnswers(server: Etcd, ms: number): Promise<ChildProcess> {

@@ -1,6 +1,7 @@
 import { mkdtempSync, rmdirSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
+import { DelayLine } from '../harness/delay-line.ts'
 import { Disk, removeLeftOverDisks } from '../harness/disk.ts'
 import { filterScript } from '../harness/network.ts'
 import { command } from '../harness/shell.ts'
@@ -11,7 +12,7 @@ export interface Machine {
   readonly namespaces: true | string
   /** Filters that drop packets: partitions and loss. */
   readonly filter: true | string
-  /** `tc netem`: packets come later. */
+  /** A TUN device and a C compiler: packets come later. */
   readonly delay: true | string
   /** `tc tbf`: a slow link. */
   readonly throttle: true | string
@@ -48,7 +49,7 @@ async function lookAtMachine(scratch: string): Promise<Machine> {
     const filter = await permitted(inside('nft', '-f', '-'), script)
     const onLoopback = (...words: string[]): readonly string[] =>
       inside('tc', 'qdisc', 'replace', 'dev', 'lo', 'root', ...words)
-    const delay = await permitted(onLoopback('netem', 'delay', '10ms'))
+    const delay = await DelayLine.open(name, '127.0.0.1').then((line) => line.close()).then(() => true as const, reasonOf)
     const throttle = await permitted(onLoopback('tbf', 'rate', '1mbit', 'burst', '10k', 'latency', '50ms'))
     const disk = await tryDisk(scratch)
     const syncs = disk === true ? await permitted(['cc', '--version']) : disk

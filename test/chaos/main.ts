@@ -27,6 +27,7 @@ faults that hit them, and checks afterwards that nothing acknowledged is lost an
       --mode MODE         async (default), sync or quorum
       --layout LAYOUT     plain, or debian: the configuration is outside the data directory (default: drawn from the seed)
       --ttl N             seconds of the lease (default 10)
+      --round-trip MS     between every two hosts (default 0)
       --only KIND,KIND    only these faults: ${FAULT_NAMES.join(', ')}
       --verdict           asks every member for status twice a second, reads the journals, and compares with what happens
       --faults N          with --verdict: so many faults, each on a healthy cluster, in place of --minutes
@@ -71,6 +72,7 @@ async function main(): Promise<number> {
       'against-patroni': { type: 'string' },
       'first-round': { type: 'string', default: '1' },
       'demanding-site': { type: 'boolean', default: false },
+      'round-trip': { type: 'string', default: '0' },
       only: { type: 'string' },
       faults: { type: 'string', default: '0' },
       kills: { type: 'string', default: '0' },
@@ -96,7 +98,9 @@ async function main(): Promise<number> {
   const numbers = [values.minutes, values.kills, values.freezes, values.stress, values.faults].map(Number)
   const fitsCluster = quickStart === null || ([3, 5].includes(quickStart) && numbers.slice(1).every((n) => n === 0))
   const fitsLayout = !values.layout || (!isComparison && numbers.slice(1, 4).every((n) => n === 0))
-  const isValid = ttl >= 5 && kinds.length >= wanted.length && numbers.every((n) => n >= 0) && fitsCluster
+  const roundTripMs = Number(values['round-trip'])
+  const isValid =
+    ttl >= 5 && kinds.length >= wanted.length && [...numbers, roundTripMs].every((n) => n >= 0) && fitsCluster
   const fitsComparison = isComparison
     ? quickStart === null && ttl >= usual.ttl && Object.values(rounds).every((n) => Number.isInteger(n) && n > 0)
     : !values['demanding-site']
@@ -114,7 +118,7 @@ async function main(): Promise<number> {
   const timing = timingFor(ttl)
   const stop = new AbortController()
   for (const name of ['SIGINT', 'SIGTERM'] as const) process.once(name, () => stop.abort())
-  const common = { mode, timing, machine, signal: stop.signal, say: values.quiet ? () => {} : say }
+  const common = { mode, timing, roundTripMs, machine, signal: stop.signal, say: values.quiet ? () => {} : say }
   if (isComparison)
     return againstPatroni({ ...common, isDemanding: values['demanding-site'] }, { ...values, ...rounds, kinds })
   const blows = [...repeat('kill', kills), ...repeat('freeze', freezes)]
@@ -144,7 +148,8 @@ async function attack(
   const only = run.only === undefined ? '' : ` --only ${run.only}`
   const length = common.singleFaults > 0 ? `--faults ${common.singleFaults}` : `--minutes ${run.minutes}`
   const cluster = common.quickStart === null ? '' : `--quick-start ${common.quickStart} `
-  const again = `npm run lab -- chaos ${cluster}${length} --seed ${run.seed} --mode ${mode} --layout ${common.layout} --ttl ${timing.ttl}${only}${common.verdict ? ' --verdict' : ''}`
+  const distance = common.roundTripMs ? ` --round-trip ${common.roundTripMs}` : ''
+  const again = `npm run lab -- chaos ${cluster}${length} --seed ${run.seed} --mode ${mode} --layout ${common.layout} --ttl ${timing.ttl}${distance}${only}${common.verdict ? ' --verdict' : ''}`
   say(again)
   const result = await runChaos({ ...common, kinds, seed: run.seed, lengthMs: run.minutes * 60_000 })
   say(`\n${mode}, ttl ${timing.ttl}, seed ${run.seed}, load of the machine ${load()}`)

@@ -25,6 +25,7 @@ export interface RunOptions {
   readonly mode: Mode
   readonly layout: Layout
   readonly timing: Timing
+  readonly roundTripMs?: number
   readonly kinds: readonly FaultName[]
   readonly machine: Machine
   /** The number of members of the quick start's cluster, or `null` for three members and etcd. */

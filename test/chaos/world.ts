@@ -60,6 +60,8 @@ export interface WorldOptions {
   readonly quickStart?: number | null
   /** The hosts can have a tablespace, and each has its own boot ID. */
   readonly hasVolumes?: boolean
+  /** The round trip between every two hosts, including those of etcd. Default: no delay. */
+  readonly roundTripMs?: number
   /** The label of the network; see `Network.open`. */
   readonly label?: string
 }
@@ -84,6 +86,7 @@ export class World {
     let world: World | null = null
     try {
       for (const name of [...stores, ...names]) hosts.set(name, await network.addHost(name))
+      if (options.roundTripMs) await network.setRoundTrip(options.roundTripMs)
       const host = (name: string): Host => hosts.get(name) as Host
       const cluster = await Cluster.create({
         checkout,

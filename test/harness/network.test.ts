@@ -36,3 +36,21 @@ test('hardware addresses stay the same when hosts come and go, so that ARP cache
   }
   assert.deepEqual(await visit('n1'), await visit('n2'))
 })
+
+test('a round trip delays connections between hosts, and a fault adds to it', async (t) => {
+  const network = await Network.open().catch((error: unknown) => t.skip(`no network of our own: ${String(error)}`))
+  if (!network) return
+  t.after(() => network.close())
+  await network.addHost('n1')
+  const { address } = await network.addHost('n2')
+  const refusalMs = async (): Promise<number> => {
+    const startedAt = performance.now()
+    const connect = ['env', 'LC_ALL=C', 'bash', '-c', `: < /dev/tcp/${address}/1`]
+    await assert.rejects(command(['nsenter', `--net=/run/netns/${network.namespaceOf('n1')}`, ...connect]), /refused/)
+    return performance.now() - startedAt
+  }
+  await network.setRoundTrip(300)
+  assert.ok((await refusalMs()) >= 300)
+  await network.slow('n2', { kind: 'delay', ms: 400 })
+  assert.ok((await refusalMs()) >= 600)
+})

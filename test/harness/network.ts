@@ -1,4 +1,5 @@
 import { existsSync } from 'node:fs'
+import { DelayLine } from './delay-line.ts'
 import type { Host } from './host.ts'
 import { signalHost } from './host-processes.ts'
 import { command } from './shell.ts'
@@ -16,7 +17,7 @@ export interface Drop {
   readonly port?: number
 }
 
-/** How the packets that a host sends are slowed down. */
+/** `delay` holds back the packets that a host receives from other hosts, and `throttle` limits all that it sends. */
 export type Slowness =
   | { readonly kind: 'delay'; readonly ms: number }
   | { readonly kind: 'throttle'; readonly kbit: number }
@@ -30,6 +31,8 @@ export class Network {
   readonly #subnet: string
   readonly #hosts = new Map<string, Host>()
   readonly #drops = new Map<object, readonly Drop[]>()
+  readonly #delays = new Map<string, Promise<DelayLine>>()
+  #roundTripMs = 0
   #filtering: Promise<void> = Promise.resolve()
 
   private constructor(id: string, subnet: string) {
@@ -96,6 +99,7 @@ export class Network {
   /** @param name a host whose processes have ended */
   async removeHost(name: string): Promise<void> {
     const { namespace } = this.#host(name)
+    await this.#closeDelay(name)
     await command(['ip', 'netns', 'del', `${namespace}`])
     this.#hosts.delete(name)
   }
@@ -128,25 +132,45 @@ export class Network {
     await this.#filter()
   }
 
+  /** Puts this round trip between every two of the present hosts. Clients outside still reach each host without delay. */
+  async setRoundTrip(ms: number): Promise<void> {
+    this.#roundTripMs = ms
+    for (const name of this.#hosts.keys()) await this.#delay(name, 0)
+  }
+
   /** @returns a function that ends the fault */
   async slow(name: string, slowness: Slowness): Promise<() => Promise<void>> {
+    if (slowness.kind === 'delay') {
+      await this.#delay(name, slowness.ms)
+      return () => this.#delay(name, 0)
+    }
     const { namespace } = this.#host(name)
-    const discipline =
-      slowness.kind === 'delay'
-        ? ['netem', 'delay', `${slowness.ms}ms`, `${Math.round(slowness.ms / 4)}ms`]
-        : ['tbf', 'rate', `${slowness.kbit}kbit`, 'burst', '4k', 'latency', '400ms']
+    const discipline = ['tbf', 'rate', `${slowness.kbit}kbit`, 'burst', '4k', 'latency', '400ms']
     await command(['tc', '-n', `${namespace}`, 'qdisc', 'replace', 'dev', 'eth0', 'root', ...discipline])
     return async () => void (await command(['tc', '-n', `${namespace}`, 'qdisc', 'del', 'dev', 'eth0', 'root']))
   }
 
   /** Removes the network. The processes in it must have ended. */
   async close(): Promise<void> {
-    for (const { namespace } of this.#hosts.values()) {
+    for (const [name, { namespace }] of this.#hosts) {
+      await this.#closeDelay(name)
       // A namespace outlives its name while sockets linger in it, and the next network needs the name of its link.
       await command(['ip', 'link', 'del', `${namespace}`]).catch(() => {})
       await command(['ip', 'netns', 'del', `${namespace}`])
     }
     await command(['ip', 'link', 'del', this.#bridge])
+  }
+
+  async #delay(name: string, extraMs: number): Promise<void> {
+    const line = this.#delays.get(name) ?? DelayLine.open(this.namespaceOf(name), this.address)
+    this.#delays.set(name, line)
+    await (await line).set(this.#roundTripMs / 2 + extraMs, extraMs / 4)
+  }
+
+  async #closeDelay(name: string): Promise<void> {
+    const line = await this.#delays.get(name)?.catch(() => null)
+    this.#delays.delete(name)
+    await line?.close()
   }
 
   #host(name: string): Host {
@@ -193,7 +217,7 @@ async function removeLeftOvers(): Promise<void> {
 export function filterScript(drops: readonly Drop[], addressOf: (host: string) => string): string {
   const rules = drops.map(({ from, share, port }) => {
     const chance = share >= 1 ? '' : ` numgen random mod 1000 < ${Math.round(share * 1000)}`
-    const source = from === null ? 'iifname eth0' : `ip saddr ${addressOf(from)}`
+    const source = from === null ? 'iifname != lo' : `ip saddr ${addressOf(from)}`
     return `    ${source}${port === undefined ? '' : ` tcp dport ${port}`}${chance} drop`
   })
   return [

@@ -21,6 +21,7 @@ import { type Outcome, unservedMs } from './score.ts'
 export interface SideOptions {
   readonly mode: Mode
   readonly timing: Timing
+  readonly roundTripMs?: number
   readonly machine: Machine
   readonly isDemanding: boolean
   readonly say: (text: string) => void
@@ -50,10 +51,10 @@ export class Side {
   }
 
   static async start(kind: Kind, options: SideOptions): Promise<Side> {
-    const { mode, timing, isDemanding, say } = options
+    const { mode, isDemanding, say } = options
     const machine = { ...options.machine, faketime: null }
     const label = kind === 'patroni' ? 'P' : 'M'
-    const world = await World.create({ mode, timing, machine, stores: ['etcd1'], hasVolumes: true, label })
+    const world = await World.create({ ...options, machine, stores: ['etcd1'], hasVolumes: true, label })
     const { cluster } = world
     try {
       say(`${kind} runs below ${cluster.folder}`)
