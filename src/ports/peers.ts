@@ -1,3 +1,4 @@
+import type { Distance } from '../cluster/distance.ts'
 import type { Role } from '../cluster/instance.ts'
 import type { Tags } from '../cluster/keys/tags.ts'
 import type { Lsn } from '../cluster/wal/lsn.ts'
@@ -67,7 +68,7 @@ export const PROBE_ANSWERS = ['passed', 'failed', 'pending', 'unavailable'] as c
 export type ProbeAnswer = (typeof PROBE_ANSWERS)[number]
 
 /** Calls the REST servers of the other members. */
-export interface Peers {
+export interface Peers extends Distance {
   /** Asks all members in parallel, and returns the answers in the given order. A member that does not answer in time is `unreachable`. */
   statuses(members: readonly PeerAddress[], budget: Budget): Promise<readonly PeerStatus[]>
   /** Asks all members at once for their consent, by POST /failsafe. */
