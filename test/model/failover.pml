@@ -42,10 +42,15 @@
 #define SHORT_HEARTBEAT_CUTS_PROMISE 27
 #define SHORT_HEARTBEAT_EARNS_LONG_LEASE 28
 #define FIRST_PROMISE_IS_SHORT 29
+#define ECHO_REVIVES_LEASE 30
+#define CONSENTS_WITHOUT_LOOK 31
+#define LOOKS_TOO_EARLY 32
+#define ECHOES_OUTLAST_GRACE 33
+#define ECHOES_UNWATCHED 34
 
 /* The parameters of a search come from the environment, so that one build serves all of them. */
 byte members, mistake;
-bool hasWitness, hasLease, hasElection, changesSyncKey;
+bool hasWitness, hasEchoes, hasLease, hasElection, changesSyncKey;
 /* In ticks of real time: the shortest promise, and the longest time from sending a heartbeat until the guard has acted. */
 byte promiseTicks, leaseTicks, driftTicks, guardTicks;
 /* Each epoch has that timeout, or one that is longer by so many ticks. In the latter, each heartbeat may name either. */
@@ -111,7 +116,7 @@ init {
       now.changesSyncKey = parameter("changesSyncKey"); now.mistake = parameter("mistake"); now.goal = parameter("goal");
       now.promiseTicks = parameter("promiseTicks"); now.leaseTicks = parameter("leaseTicks");
       now.driftTicks = parameter("driftTicks"); now.guardTicks = parameter("guardTicks");
-      now.longerTicks = parameter("changesTimeout");
+      now.longerTicks = parameter("changesTimeout"); now.hasEchoes = parameter("echoes");
     };
     run Properties();
     run OldPrimary();

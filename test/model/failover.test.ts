@@ -2,11 +2,14 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { leaseQuorums } from '../../src/cluster/keys/peer-lease.ts'
 import { GUARD_SHARE, peerTiming } from '../../src/ha/fast-failover/timing.ts'
-import { type Bounds, buildVerifier, EXACT, outcomeOf, plantedMistakes, titleOf } from './search.ts'
+import { type Bounds, buildVerifier, ECHOING, EXACT, outcomeOf, plantedMistakes, titleOf } from './search.ts'
 
 const search = buildVerifier('-O1')
 
+const ECHOES: Bounds = { part: 'lease', members: 2, echoes: true, changesTimeout: true, ticks: ECHOING }
+
 const SMALL: readonly Bounds[] = [
+  ECHOES,
   { part: 'both', members: 2 },
   { part: 'lease', members: 2, ticks: EXACT },
   { part: 'lease', members: 2, witness: true },
@@ -60,6 +63,11 @@ const MISTAKES: Readonly<Record<string, Bounds>> = {
   SHORT_HEARTBEAT_CUTS_PROMISE: TWO_TIMEOUTS,
   SHORT_HEARTBEAT_EARNS_LONG_LEASE: TWO_TIMEOUTS,
   FIRST_PROMISE_IS_SHORT: TWO_TIMEOUTS,
+  ECHO_REVIVES_LEASE: ECHOES,
+  CONSENTS_WITHOUT_LOOK: ECHOES,
+  LOOKS_TOO_EARLY: ECHOES,
+  ECHOES_OUTLAST_GRACE: ECHOES,
+  ECHOES_UNWATCHED: ECHOES,
 }
 
 test('every bug that can be switched on in the model has a test in this file', () =>

@@ -8,6 +8,7 @@
 byte leaseExtra, promiseExtra;
 #define BUDGET (leaseTicks + leaseExtra + driftTicks + guardTicks)
 #define PROMISE (promiseTicks + promiseExtra)
+#define GRACE_TICKS 2
 #define MAX(a, b) ((a) > (b) -> (a) : (b))
 
 /* No voter of this epoch, or restarted since. */
@@ -27,7 +28,15 @@ typedef Vote {
   /* 1 + the lease that the answer under way would give; 0: none is under way. */
   byte answer;
   /* The lease that the primary has from this voter. */
-  byte heard
+  byte heard;
+  /* The voter's count of the time in which an echo may still hold the lease. The guard sends none in its last PROMISE ticks. */
+  byte grace;
+  /* Like `answer`, for an echo. */
+  byte echo;
+  /* Its PostgreSQL has run an echo since the last look. */
+  bool hasStirred;
+  /* A look at the end of the promise has found no echo. */
+  bool isQuiet
 }
 Vote vote[VOTERS_MAX];
 byte voters;
@@ -66,9 +75,12 @@ hidden byte i, j, swapped;
 /* Voters are interchangeable, so they are kept sorted. What can no longer change a decision is cleared. */
 inline normalize() {
   for (i : 0 .. VOTERS_MAX - 1) {
-    if :: vote[i].heard <= deadline || phase < ARMED || phase == INHERITED -> vote[i].heard = 0 :: else fi;
+    if :: phase < ARMED || (!hasEchoes && (vote[i].heard <= deadline || phase == INHERITED)) -> vote[i].heard = 0 :: else fi;
+    if :: phase < ARMED || vote[i].echo <= vote[i].heard + 1 -> vote[i].echo = 0 :: else fi;
+    if :: phase < ARMED -> vote[i].grace = 0 :: else fi;
+    if :: vote[i].state != PROMISED || vote[i].grace == 0 -> vote[i].hasStirred = false; vote[i].isQuiet = false :: else fi;
     if
-    :: phase < ARMED || phase == INHERITED || (vote[i].answer <= deadline + 1 && mistake != LEASE_FROM_ANSWER) ->
+    :: phase < ARMED || phase == INHERITED || (vote[i].answer <= (hasEchoes -> vote[i].heard : deadline) + 1 && mistake != LEASE_FROM_ANSWER) ->
        vote[i].answer = 0
     :: else
     fi;
@@ -79,7 +91,8 @@ inline normalize() {
     for (j : 0 .. VOTERS_MAX - 1 - i) {
       if
       :: j + 1 < voters && RANK(j) < RANK(j + 1) ->
-         SWAP(state); SWAP(mayRevoke); SWAP(isWitness); SWAP(promise); SWAP(answer); SWAP(heard)
+         SWAP(state); SWAP(mayRevoke); SWAP(isWitness); SWAP(promise); SWAP(answer); SWAP(heard);
+         SWAP(grace); SWAP(echo); SWAP(hasStirred); SWAP(isQuiet)
       :: else
       fi
     }
@@ -101,6 +114,8 @@ end:
        for (i : 0 .. VOTERS_MAX - 1) {
          vote[i].promise = vote[i].promise - (vote[i].promise > 0);
          vote[i].answer = vote[i].answer - (vote[i].answer > 1);
+         vote[i].echo = vote[i].echo - (vote[i].echo > 1);
+         vote[i].grace = vote[i].grace - (vote[i].grace > 0);
          vote[i].heard = vote[i].heard - (vote[i].heard > 0)
        };
        deadline = deadline - (deadline > 0 && phase != BOUND);
@@ -173,7 +188,17 @@ end:
 inline takeHeartbeat(isShort) {
   vote[v].promise = MAX((mistake == SHORT_HEARTBEAT_CUTS_PROMISE -> 0 : vote[v].promise),
     (isShort && !IS_FIRST(v) -> promiseTicks : PROMISE));
-  vote[v].mayRevoke = !vote[v].isWitness
+  vote[v].mayRevoke = !vote[v].isWitness;
+  vote[v].isQuiet = false
+}
+
+inline extendLease() {
+  do
+  :: COUNT(HEARD_BEYOND) > 0 && COUNT(HEARD_BEYOND) >= NEEDED_ANSWERS -> deadline++
+  :: else -> break
+  od;
+  if :: server == SUSPENDED && deadline > 0 -> server = UP :: else fi;
+  normalize()
 }
 
 proctype Voter(byte v) {
@@ -195,16 +220,37 @@ end:
        vote[v].answer > 0 ->
        vote[v].heard = (mistake == LEASE_FROM_ANSWER -> BUDGET : MAX(vote[v].heard, vote[v].answer - 1));
        vote[v].answer = 0;
-       do
-       :: COUNT(HEARD_BEYOND) > 0 && COUNT(HEARD_BEYOND) >= NEEDED_ANSWERS -> deadline++
-       :: else -> break
-       od;
-       if :: server == SUSPENDED && deadline > 0 -> server = UP :: else fi;
+       extendLease()
+     }
+  /* Watched heartbeat, which permits echoes */
+  :: d_step {
+       hasEchoes && phase == ARMED && TAKES_HEARTBEATS(v) && !vote[v].isWitness ->
+       takeHeartbeat(false); vote[v].answer = 1 + BUDGET; vote[v].grace = GRACE_TICKS + PROMISE; normalize()
+     }
+  /* Echo. It needs neither agent, and PostgreSQL answers it whatever the vote is. The end of the session looks the same to the voter. */
+  :: d_step {
+       phase >= ARMED && v < voters &&
+       (vote[v].grace >= (mistake == ECHOES_OUTLAST_GRACE -> 1 : PROMISE) || mistake == ECHOES_UNWATCHED) ->
+       vote[v].hasStirred = true; vote[v].echo = 1 + BUDGET; normalize()
+     }
+  /* Count the echo, while the guard's clock shows this voter's lease as running */
+  :: d_step {
+       vote[v].echo > 0 && (vote[v].heard > guardTicks || mistake == ECHO_REVIVES_LEASE) ->
+       vote[v].heard = vote[v].echo - 1; vote[v].echo = 0;
+       extendLease()
+     }
+  /* Look */
+  :: d_step {
+       vote[v].state == PROMISED && vote[v].grace > 0 && !vote[v].isQuiet ->
+       if
+       :: vote[v].hasStirred -> vote[v].promise = PROMISE; vote[v].hasStirred = false
+       :: else -> vote[v].isQuiet = vote[v].promise <= guardTicks + (mistake == LOOKS_TOO_EARLY)
+       fi;
        normalize()
      }
   /* Consent */
   :: d_step {
-       hasSentHeartbeat && v < voters &&
+       hasSentHeartbeat && v < voters && (vote[v].grace == 0 || vote[v].isQuiet || mistake == CONSENTS_WITHOUT_LOOK) &&
        ((vote[v].state == PROMISED && vote[v].promise <= (mistake == CONSENTS_EARLY)) ||
            (vote[v].state == NO_TICKET && mistake == RESTART_FORGETS_PROMISE) ||
            (vote[v].state == RELEASED && mistake == CONSENTS_AFTER_RELEASE)) ->

@@ -21,6 +21,8 @@ export interface Bounds {
   readonly changesSyncKey?: boolean
   /** Each epoch of the peer lease has either a short or a long timeout. In an epoch with the long one, each heartbeat may name either. */
   readonly changesTimeout?: boolean
+  /** The guard may renew the lease against the voters' PostgreSQL servers. */
+  readonly echoes?: boolean
   readonly ticks?: Ticks
   /** `mistake` and `goal` name constants in failover.pml: a bug to plant, and a state that the search must be able to reach. */
   readonly mistake?: string
@@ -39,6 +41,8 @@ export interface Ticks {
 export const EXACT: Ticks = { promiseTicks: 12, leaseTicks: 10, driftTicks: 1, guardTicks: 1 }
 /** Durations that keep the deadlines in the same order as `EXACT`, but give fewer states. Clock drift and the lease guard's delay share one tick. */
 const COARSE: Ticks = { promiseTicks: 2, leaseTicks: 1, driftTicks: 0, guardTicks: 1 }
+/** An echo can extend only a lease of more than one tick. */
+export const ECHOING: Ticks = { promiseTicks: 3, leaseTicks: 2, driftTicks: 0, guardTicks: 1 }
 
 export interface Outcome {
   /** The name of the assertion that failed, or `null` if no reachable state violates one. */
@@ -69,7 +73,18 @@ export function buildVerifier(optimization: '-O1' | '-O2'): (bounds: Bounds) => 
   execFileSync('spin', ['-a', 'failover.pml'], { cwd, encoding: 'utf8' })
   const flags = ['-w', '-DSAFETY', '-DNOREDUCE', '-DNOFAIR', `-DMEMLIM=${MEMORY_MB}`]
   execFileSync('gcc', [optimization, ...flags, '-o', 'pan', 'pan.c'], { cwd })
-  return ({ members, witness, part, changesSyncKey, changesTimeout, ticks = COARSE, mistake, goal, limits = {} }) => {
+  return ({
+    members,
+    witness,
+    part,
+    changesSyncKey,
+    changesTimeout,
+    echoes,
+    ticks = COARSE,
+    mistake,
+    goal,
+    limits = {},
+  }) => {
     const parameters = {
       members,
       witness,
@@ -77,6 +92,7 @@ export function buildVerifier(optimization: '-O1' | '-O2'): (bounds: Bounds) => 
       election: part !== 'lease',
       changesSyncKey,
       changesTimeout,
+      echoes,
       mistake: constant(mistake),
       goal: constant(goal),
       ...ticks,
@@ -102,11 +118,12 @@ export function outcomeOf(output: string): Outcome {
   return { violated: null, states }
 }
 
-export const titleOf = ({ members, witness, part, changesSyncKey, changesTimeout, ticks }: Bounds): string =>
+export const titleOf = ({ members, witness, part, changesSyncKey, changesTimeout, echoes, ticks }: Bounds): string =>
   [
     part === 'both' ? 'lease and election' : part,
     `${members} members${witness ? ' and a witness' : ''}`,
     ...(changesSyncKey ? ['changes of the sync key'] : []),
     ...(changesTimeout ? ['changes of the timeout'] : []),
+    ...(echoes ? ['echoes'] : []),
     ...(ticks ? [`${ticks.promiseTicks} ticks`] : []),
   ].join(', ')

@@ -1,12 +1,14 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { type Bounds, buildVerifier, EXACT, titleOf } from '../search.ts'
+import { type Bounds, buildVerifier, ECHOING, EXACT, titleOf } from '../search.ts'
 
 const search = buildVerifier('-O2')
 
 const LARGE: readonly Bounds[] = [
   { part: 'both', members: 2, witness: true },
   { part: 'lease', members: 3, ticks: EXACT },
+  { part: 'lease', members: 2, echoes: true, ticks: EXACT },
+  { part: 'lease', members: 3, echoes: true, ticks: ECHOING },
   { part: 'lease', members: 4, changesTimeout: true },
   { part: 'lease', members: 4, witness: true },
   { part: 'lease', members: 5, witness: true },
