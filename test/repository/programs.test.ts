@@ -55,7 +55,7 @@ test('the agent has the same process ID as its start script, so a signal to that
 test('the agent is started with Node.js options that save memory, and with only the heap limit if Node.js refuses one of the others', () => {
   build('process.stdout.write(process.execArgv.join(" "))')
   const { stdout } = spawnSync(program('matriarch'), [], { encoding: 'utf8' })
-  assert.equal(stdout, '--max-old-space-size=512 --max-semi-space-size=2 --optimize-for-size')
+  assert.equal(stdout, '--max-old-space-size=512 --max-semi-space-size=2 --optimize-for-size --no-opt --no-maglev')
   const later = join(folder, 'later-node')
   const script = `#!/bin/sh\ncase "$*" in *--optimize-for-size*) exit 9 ;; esac\nexec '${process.execPath}' "$@"\n`
   writeFileSync(later, script, { mode: 0o755 })
