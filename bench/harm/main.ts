@@ -1,4 +1,4 @@
-import { readFileSync } from 'node:fs'
+import { cpSync, readFileSync } from 'node:fs'
 import { cpus } from 'node:os'
 import { join } from 'node:path'
 import { parseArgs } from 'node:util'
@@ -13,9 +13,11 @@ import { AGENT_TITLES, DEFAULT_TIMING } from '../conditions.ts'
 import { ControlGroup } from '../control-group.ts'
 import { destroyAllOnInterrupt } from '../interrupt.ts'
 import { watchLogs } from '../logs.ts'
+import { median } from '../rows.ts'
+import { startHaproxy } from './haproxy.ts'
 import { equip, type HostGroups } from './host.ts'
 import { type Harm, measure } from './measure.ts'
-import { TROUBLES, type Trouble } from './troubles.ts'
+import { LOSSES, TROUBLES, type Trouble } from './troubles.ts'
 import { unitOf } from './unit.ts'
 
 const USAGE = `usage: npm run bench -- harm [OPTION]... [ROW]...
@@ -25,15 +27,18 @@ Needs root and cgroup v1. Prints each run to stderr, and then a Markdown table t
 
   --agent NAME   may be repeated: ${Object.keys(AGENT_TITLES).join(', ')} or a commit (default: matriarch, patroni)
   --repeat N     runs of each row (default 1)
+  --proxies      more clients commit through the router and through HAProxy; not with Patroni
   --logs         print what the members logged during each run
 
 Rows (default: all): ${Object.keys(TROUBLES).join(', ')}
+Further rows, which end in a failover: ${Object.keys(LOSSES).join(', ')}
 
 Exit code: 1 if a run did not finish, lost a commit or left a member stuck, otherwise 0.`
 
 const OPTIONS = {
   agent: { type: 'string', multiple: true },
   repeat: { type: 'string', default: '1' },
+  proxies: { type: 'boolean', default: false },
   logs: { type: 'boolean', default: false },
   help: { type: 'boolean', default: false },
 } as const
@@ -42,7 +47,6 @@ const CLUSTER = {
   conditions: { load: 'idle', busySeconds: 0, dcs: null, timing: DEFAULT_TIMING, settings: {} },
   members: 3,
   patroniVersion: CURRENT_PATRONI,
-  withRouter: false,
   restMs: 0,
   everyMs: 100,
   slowsSyncs: true,
@@ -58,9 +62,9 @@ interface Series {
 async function main(): Promise<number> {
   const { values, positionals } = parseArgs({ options: OPTIONS, allowPositionals: true })
   if (values.help) return (say(USAGE), 0)
-  const known = Object.keys(TROUBLES)
-  const names = positionals.length > 0 ? positionals : known
-  const rows = names.flatMap((name) => TROUBLES[oneOf('the row', name, known)] ?? [])
+  const known = { ...TROUBLES, ...LOSSES }
+  const names = positionals.length > 0 ? positionals : Object.keys(TROUBLES)
+  const rows = names.flatMap((name) => known[oneOf('the row', name, Object.keys(known))] ?? [])
   const turns = Array.from({ length: whole('--repeat', values.repeat) }, () => rows).flat()
   const agents = values.agent ?? ['matriarch', 'patroni']
   for (const agent of agents) await checkoutOf(agent)
@@ -68,7 +72,7 @@ async function main(): Promise<number> {
   if (machine.syncs !== true) throw new Error(`this machine does not permit it: ${machine.syncs}`)
   if (agents.includes('patroni') && patroniFolder() === null) installPatroni(CURRENT_PATRONI)
   const all: Series[] = []
-  for (const agent of agents) all.push(await runSeries(agent, turns, machine, values.logs))
+  for (const agent of agents) all.push(await runSeries(agent, turns, machine, values))
   say(table(rows, all))
   return all.every(({ runs }) => runs.filter(({ lost, stuck }) => lost + stuck === 0).length === turns.length) ? 0 : 1
 }
@@ -77,16 +81,18 @@ async function runSeries(
   agent: string,
   turns: readonly Trouble[],
   machine: Machine,
-  showsLogs: boolean,
+  { logs: showsLogs, proxies: withRouter }: Readonly<Record<'logs' | 'proxies', boolean>>,
 ): Promise<Series> {
   const packaged = unitOf(readFileSync(join(await checkoutOf(agent), 'examples/matriarch.service'), 'utf8'))
   const { launcher, restartMs, omitted } = agent === 'patroni' ? { ...packaged, launcher: [], omitted: [] } : packaged
-  const bench = await Bench.create({ ...CLUSTER, agent, showsLogs }, machine, 'A')
+  const bench = await Bench.create({ ...CLUSTER, agent, showsLogs, withRouter }, machine, 'A')
   const { members, folder } = bench.cluster
   const hosts = new Map<Member, HostGroups>()
+  let haproxy: Awaited<ReturnType<typeof startHaproxy>> | null = null
   let closed: Promise<void> | null = null
   const close = (): Promise<void> =>
     (closed ??= bench.close().then(async () => {
+      await haproxy?.end()
       for (const groups of hosts.values()) for (const group of Object.values(groups)) await group.remove()
     }))
   const over = new AbortController()
@@ -96,6 +102,9 @@ async function runSeries(
   const runs: Series['runs'][number][] = []
   let logged = watchLogs(members)
   try {
+    // The packages bring koffi, with which the agent locks its code.
+    for (const part of ['node_modules/koffi', 'node_modules/@koromix'])
+      cpSync(part, join(folder, part), { recursive: true })
     for (const member of members) {
       const { name } = member
       const groups = {
@@ -107,11 +116,13 @@ async function runSeries(
       await equip(member, groups, launcher)
     }
     await bench.start()
+    haproxy = bench.router && (await startHaproxy(bench.cluster, await bench.healthy()))
+    const proxies = bench.router && haproxy ? { router: bench.router, HAProxy: haproxy.address } : {}
     for (const trouble of turns) {
       await bench.ready()
       logged = watchLogs(members)
       try {
-        const harm = await measure(bench, trouble, hosts, restartMs)
+        const harm = await measure(bench, trouble, hosts, restartMs, proxies)
         runs.push({ ...harm, trouble })
         tell(`${trouble.title}: ${JSON.stringify(harm)}${showsLogs ? `\n${logged()}` : ''}`)
       } catch (error) {
@@ -135,6 +146,10 @@ async function runSeries(
   return { title, runs, note: `${title} is restarted ${restartMs / 1000} s after a crash.${lacks}${remarks.join('')}` }
 }
 
+function spread(waitsMs: readonly number[]): string {
+  return [median(waitsMs), Math.max(...waitsMs)].map((ms) => (Math.ceil(ms / 100) / 10).toFixed(1)).join(' / ')
+}
+
 function table(rows: readonly Trouble[], all: readonly Series[]): string {
   const lines = rows.flatMap((row) =>
     all.map(({ title, runs }) => {
@@ -142,7 +157,10 @@ function table(rows: readonly Trouble[], all: readonly Series[]): string {
       const sums = (['failovers', 'suspensions', 'ended'] as const).map((key) =>
         own.reduce((sum, run) => sum + run[key], 0),
       )
-      const wait = (Math.ceil(Math.max(...own.map(({ waitMs }) => waitMs)) / 100) / 10).toFixed(1)
+      const behind = Object.keys(own[0]?.proxyWaitsMs ?? {}).map(
+        (name) => `${name} ${spread(own.map(({ proxyWaitsMs }) => proxyWaitsMs[name] ?? Number.NaN))}`,
+      )
+      const wait = [spread(own.map(({ waitMs }) => waitMs)), ...behind].join('; ')
       const cells = [...sums, wait].map((cell) => (own.length > 0 ? cell : '-'))
       return `| ${[row.title, title, own.length, ...cells].join(' | ')} |`
     }),
@@ -151,7 +169,7 @@ function table(rows: readonly Trouble[], all: readonly Series[]): string {
 |---|---|---|---|---|---|---|
 ${lines.join('\n')}
 
-- Counts are sums over the runs. The wait is the longest time without a commit in any run, for two clients that commit every ${CLUSTER.everyMs} ms.
+- Counts are sums over the runs. The wait is the longest time without a commit in a run, as median / worst, for two clients that commit every ${CLUSTER.everyMs} ms.
 - The hosts share ${cpus().length} CPUs, and run PostgreSQL ${versionOf(join(postgresBin(), 'postgres'))}. Each has its own control groups and its own copy of Node.js ${process.versions.node}.
 - Patroni's etcd has a host of its own, which no trouble reaches. Its hosts share one Python, so a memory limit may not page that out.
 ${all.map(({ note }) => `- ${note}`).join('\n')}`

@@ -3,7 +3,7 @@ import { type End, endAll, repeat } from '../../test/chaos/gray-faults.ts'
 import { DrillClients } from '../../test/harness/drill-clients.ts'
 import type { Member } from '../../test/harness/member.ts'
 import { isStopped } from '../../test/harness/processes.ts'
-import { Session } from '../../test/harness/sql.ts'
+import { type ServerAddress, Session } from '../../test/harness/sql.ts'
 import { sleep, until } from '../../test/harness/wait.ts'
 import { type Bench, HEAL_MS } from '../bench.ts'
 import type { HostGroups } from './host.ts'
@@ -15,6 +15,7 @@ const LOOK_MS = 10
 /** An agent that was held up may do its harm only when it runs again. */
 const AFTERMATH_MS = 2000
 const REJOIN_MS = 45_000
+const RECONNECT_MS = 3000
 /** The SQLSTATE classes that a lost server or a demotion causes. Any other code means that the load itself is broken. */
 const OF_LOST_SERVER = /^(08|25|57|E)/
 
@@ -23,6 +24,8 @@ export interface Harm {
   readonly suspensions: number
   readonly ended: number
   readonly waitMs: number
+  /** The longest wait of a client behind each proxy. */
+  readonly proxyWaitsMs: Readonly<Record<string, number>>
   readonly lost: number
   /** How many members came back only after a restart of their agent. */
   readonly stuck: number
@@ -35,6 +38,7 @@ export async function measure(
   trouble: Trouble,
   hosts: ReadonlyMap<Member, HostGroups>,
   restartMs: number,
+  proxies: Readonly<Record<string, ServerAddress>>,
 ): Promise<Harm> {
   const { cluster, options } = bench
   const primary = await bench.healthy()
@@ -55,7 +59,13 @@ export async function measure(
   const repairs: End[] = []
   const runInAll = (sql: string): Promise<unknown> =>
     Promise.all(sessions.map((one) => one.query(sql, [], HEAL_MS).catch(unlessServerLost)))
-  const patient = await commitPatiently(primary, options.everyMs)
+  const patient = await commitPatiently(primary.server, options.everyMs)
+  const proxied = await Promise.all(
+    Object.entries(proxies).map(async ([name, address]) => ({
+      name,
+      ...(await commitPatiently(address, options.everyMs, true)),
+    })),
+  )
   const suspensions = countSuspensions(primary)
   const supervisors = cluster.members.map((member) =>
     repeat(LOOK_MS, () => (member.isRunning ? undefined : sleep(restartMs).then(() => member.start()))),
@@ -80,13 +90,23 @@ export async function measure(
       suspensions: suspensions.count(),
       ended: answers.filter(({ status }) => status === 'rejected').length,
       waitMs: longestOutage(answered, since, since).ms,
+      proxyWaitsMs: Object.fromEntries(
+        proxied.map(({ name, commits }) => [
+          name,
+          longestOutage([...commits, { at: performance.now() }], since, since).ms,
+        ]),
+      ),
       lost,
       stuck,
       observed,
     }
   } finally {
     for (const session of sessions) session.destroy()
-    await Promise.all([endAll(suspensions.stop, ...supervisors, ...repairs)(), patient.stop(), clients.stop()])
+    await Promise.all([
+      endAll(suspensions.stop, ...supervisors, ...proxied.map(({ stop }) => stop), ...repairs)(),
+      patient.stop(),
+      clients.stop(),
+    ])
   }
 }
 
@@ -106,17 +126,31 @@ async function heal({ world, cluster }: Bench): Promise<number> {
  * server they alone would measure the login.
  */
 async function commitPatiently(
-  primary: Member,
+  server: ServerAddress,
   everyMs: number,
+  reconnects = false,
 ): Promise<{ readonly commits: readonly { readonly at: number }[]; readonly stop: End }> {
-  const session = await Session.open(primary.server, HEAL_MS)
+  let session = await Session.open(server, HEAL_MS)
   const commits: { readonly at: number }[] = []
+  const afterError = async (error: Error): Promise<void> => {
+    unlessServerLost(error)
+    if (!reconnects) return
+    session.destroy()
+    session = await Session.open(server, RECONNECT_MS).catch(() => session)
+  }
   const stop = repeat(everyMs, () =>
     session
       .query('INSERT INTO beats DEFAULT VALUES', [], HEAL_MS)
-      .then(() => commits.push({ at: performance.now() }), unlessServerLost),
+      .then(() => commits.push({ at: performance.now() }), afterError),
   )
-  return { commits, stop: endAll(() => session.destroy(), stop) }
+  return {
+    commits,
+    stop: endAll(
+      () => session.destroy(),
+      stop,
+      () => session.destroy(),
+    ),
+  }
 }
 
 function unlessServerLost(error: Error & { readonly code?: string }): void {

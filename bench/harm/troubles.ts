@@ -84,6 +84,21 @@ export const TROUBLES: Readonly<Record<string, Trouble>> = {
   slow_logins: { title: 'Logins take 10 s on all hosts, for 50 s', run: slowLogins },
 }
 
+/** These rows show what `fast_failover_agent_grace` costs, so each should end in a failover. They run only when they are named. */
+export const LOSSES: Readonly<Record<string, Trouble>> = {
+  agent_stays_away: { title: "The primary's agent stalls for 15 s", run: ({ primary }) => stall([primary], 15_000) },
+  host_follows_agent: {
+    title: "The primary's agent stalls, and its host freezes 4 s later",
+    run: async ({ primary, repair }) => {
+      repair(() => primary.killHost())
+      primary.signalAgent('SIGSTOP')
+      await sleep(4000)
+      primary.freezeHost()
+      return `frozen for ${await timed(sleep(5000))}`
+    },
+  },
+}
+
 async function burnCpu({ primary, runInAll }: Stage): Promise<string> {
   const file = `/proc/${primary.agentPid}/schedstat`
   const waitedSeconds = (): number => Number(readFileSync(file, 'utf8').split(' ')[1]) / 1e9

@@ -12,11 +12,15 @@ export interface Unit {
 /** The harness does the work of these settings, or they do not affect a running agent. */
 const COVERED = /^(Type|NotifyAccess|User|Group|StateDirectory.*|Exec.*|KillMode|Timeout.*|Restart(Sec)?|OOMPolicy)$/
 
+/** The capability that stands in for a limit which this machine may not raise. */
+const CAPABILITIES: Readonly<Record<string, string>> = { LimitNICE: 'sys_nice', LimitMEMLOCK: 'ipc_lock' }
+
 /** Tries each setting, because even root may lack the right to raise a limit. */
 export function unitOf(text: string): Unit {
   const service = text.split(/^\[/m).find((section) => section.startsWith('Service]')) ?? ''
   const launcher: string[] = []
   const omitted: string[] = []
+  const capabilities: string[] = []
   for (const [line, key = '', value = ''] of service.matchAll(/^(\w+)=(.*)$/gm)) {
     if (COVERED.test(key)) continue
     const words = prefixFor(key, value)
@@ -25,8 +29,19 @@ export function unitOf(text: string): Unit {
       ? spawnSync('env', [...words, 'true'], { encoding: 'utf8' }).stderr.trim()
       : 'the benchmark does not imitate it'
     if (words && refusal === '') launcher.push(...words)
-    else omitted.push(`\`${line}\` (${refusal})`)
+    else if (CAPABILITIES[key]) {
+      capabilities.push(`+${CAPABILITIES[key]}`)
+      omitted.push(`\`${line}\` (refused, so the capability ${CAPABILITIES[key]} gave the same right)`)
+    } else omitted.push(`\`${line}\` (${refusal})`)
   }
+  // Without this bit the later change of the user would clear the capabilities.
+  if (capabilities.length > 0)
+    launcher.push(
+      'setpriv',
+      '--securebits=+no_setuid_fixup',
+      `--inh-caps=${capabilities}`,
+      `--ambient-caps=${capabilities}`,
+    )
   const restart = /^RestartSec=(.*)$/m.exec(service)?.[1] ?? '100ms'
   const [, amount, unit] = /^([\d.]+)(ms|s)?$/.exec(restart) ?? []
   if (amount === undefined) throw new Error(`RestartSec is "${restart}", expected a number of s or ms`)
@@ -38,10 +53,7 @@ function prefixFor(key: string, value: string): readonly string[] | null {
   if (key === 'OOMScoreAdjust') return ['choom', '-n', value, '--']
   if (key === 'Environment') return ['env', ...value.split(' ')]
   if (key.startsWith('Limit')) return ['prlimit', `--${key.slice('Limit'.length).toLowerCase()}=${limitOf(value)}`]
-  if (key !== 'AmbientCapabilities') return null
-  const list = value.toLowerCase().replaceAll('cap_', '+').replaceAll(' ', ',')
-  // Without this bit the later change of the user would clear them.
-  return ['setpriv', '--securebits=+no_setuid_fixup', `--inh-caps=${list}`, `--ambient-caps=${list}`]
+  return null
 }
 
 /** A value with a sign is a nice level, which the kernel counts down from 20. */
