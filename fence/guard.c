@@ -10,6 +10,7 @@
  *
  *   guard FILE
  *   guard --peer < FILE    for the peer lease of fast failover: suspends the server first, see guard_peer_lease
+ *   guard --echo ...       renews that lease against one voter's PostgreSQL, see send_echoes
  *   guard --clock          prints CLOCK_BOOTTIME and CLOCK_MONOTONIC in microseconds, see print_clocks
  *
  * Exit codes: 0 the file says that there is nothing to guard any more (or a newer guard took over); 1 the file cannot
@@ -411,6 +412,50 @@ static void guard(const char *path)
     }
 }
 
+/*
+ * Behind the record of a peer lease: how many voters renew it, and three moments for each voter. src/fence/echoes.ts has the same layout.
+ * Each word has one writer, and carries a check of its 48 bits. A word that is missing or damaged counts as 0, which gives no lease.
+ */
+#define NEEDED_AT 120
+#define VOTERS_MAX 16
+enum { ECHO_FROM, GRANTED_UNTIL, ECHOED_UNTIL };
+#define WORD_AT(voter, word) (128 + 24 * (voter) + 8 * (word))
+
+static u64 checked(u64 value) { return value | (value ^ value >> 16 ^ value >> 32) << 48; }
+
+static u64 read_word(int fd, u64 at)
+{
+    int try;
+    for (try = 0; try < 5; try++) {
+        u64 word = 0, value;
+        call(SYS_pread, fd, (i64)&word, sizeof word, (i64)at);
+        value = word << 16 >> 16;
+        if (word == checked(value)) return value;
+    }
+    return 0;
+}
+
+static u64 lease_from(int fd, u64 voter)
+{
+    u64 granted = read_word(fd, WORD_AT(voter, GRANTED_UNTIL)), echoed = read_word(fd, WORD_AT(voter, ECHOED_UNTIL));
+    return granted > echoed ? granted : echoed;
+}
+
+/* The deadlines 0 and 1 are the agent's orders to resume and to kill the server. */
+static int is_order(const struct record *r) { return r->deadline_ms <= 1; }
+
+/* Moves the deadline to the last moment until which enough voters give a lease. */
+static void count_echoes(struct record *r)
+{
+    u64 leases[VOTERS_MAX], needed = read_word(0, NEEDED_AT), i, k, lasting;
+    if (needed == 0 || is_order(r)) return;
+    for (i = 0; i < VOTERS_MAX; i++) leases[i] = lease_from(0, i);
+    for (i = 0; i < VOTERS_MAX; i++) {
+        for (k = lasting = 0; k < VOTERS_MAX; k++) lasting += leases[k] >= leases[i];
+        if (lasting >= needed && leases[i] > r->deadline_ms) r->deadline_ms = leases[i];
+    }
+}
+
 /* Each round stops the processes again: a backend may have been forked while the first round ran. */
 #define SUSPENDED_LOOK_MS 100
 
@@ -434,6 +479,7 @@ static void guard_peer_lease(void)
         u64 now = clock_ms(CLOCK_BOOTTIME);
         enum presence server;
         read_record(0, PEER_MAGIC, &r);
+        if (r.deadline_ms <= now) count_echoes(&r);
         server = find_server(&r);
         if (server == GONE) end(0);
         if (server == UNKNOWN) {
@@ -457,6 +503,52 @@ static void guard_peer_lease(void)
             suspended = 1;
             sleep_until(timer, now + SUSPENDED_LOOK_MS);
         }
+    }
+}
+
+static u64 number(const char *text)
+{
+    u64 value = 0;
+    for (; *text >= '0' && *text <= '9'; text++) value = value * 10 + (u64)(*text - '0');
+    return value;
+}
+
+/* Whether psql's next line is this one. Behind a pooler another backend may answer, which the voter does not watch. */
+static int is_answer(const char *expected)
+{
+    char got = 0;
+    for (;; expected++) {
+        if (call(SYS_read, 0, (i64)&got, 1, 0) != 1 || got != (*expected ? *expected : '\n')) return 0;
+        if (!*expected) return 1;
+    }
+}
+
+/*
+ * guard --echo BACKEND VOTER INTERVAL_MS LEASE_MS GRACE_MS
+ *
+ * Standard input and output lead to a psql with a session on the voter's PostgreSQL, and descriptor 3 is the file of the peer lease. While the
+ * agents exchange heartbeats, ECHO_FROM stays in the future and nothing is sent. This is a process of its own, so that nothing on the network
+ * can hold up the one that suspends the server.
+ *
+ * Invariant: an answer counts only while this voter's lease still runs. Afterwards the voter may have consented to a failover.
+ */
+static void send_echoes(char **arguments)
+{
+    static const char statement[] = "SELECT pg_catalog.pg_backend_pid();\n";
+    u64 voter = number(arguments[1]), interval = number(arguments[2]), lease = number(arguments[3]), grace = number(arguments[4]);
+    int timer = (int)call(SYS_timerfd_create, CLOCK_BOOTTIME, O_CLOEXEC, 0, 0);
+    if (timer < 0 || voter >= VOTERS_MAX) end(1);
+    call(SYS_mlockall, 3, 0, 0, 0);
+    for (;;) {
+        struct record r;
+        u64 now = clock_ms(CLOCK_BOOTTIME), from = read_word(3, WORD_AT(voter, ECHO_FROM)), until = checked(now + lease);
+        if (!read_record(3, PEER_MAGIC, &r) || is_order(&r) || (from <= now && find_server(&r) == GONE)) end(0);
+        if (from != 0 && from <= now && now <= from + grace && now < lease_from(3, voter)) {
+            if (call(SYS_write, 1, (i64)statement, sizeof statement - 1, 0) != sizeof statement - 1 || !is_answer(arguments[0])) end(1);
+            if (clock_ms(CLOCK_BOOTTIME) < lease_from(3, voter))
+                call(SYS_pwrite, 3, (i64)&until, sizeof until, (i64)WORD_AT(voter, ECHOED_UNTIL));
+        }
+        sleep_until(timer, from > now ? from : now + interval);
     }
 }
 
@@ -494,12 +586,14 @@ __attribute__((used)) void begin(i64 *stack)
 {
     i64 argc = stack[0];
     char **argv = (char **)(stack + 1);
-    if (argc != 2) {
+    int is_echo = argc == 7 && equal(argv[1], "--echo");
+    if (argc != 2 && !is_echo) {
         say("usage: guard FILE | guard --peer < FILE | guard --clock\n");
         end(2);
     }
     ignore_signals();
-    if (equal(argv[1], "--peer")) guard_peer_lease();
+    if (is_echo) send_echoes(argv + 2);
+    else if (equal(argv[1], "--peer")) guard_peer_lease();
     else if (equal(argv[1], "--clock")) print_clocks();
     else guard(argv[1]);
 }

@@ -13,7 +13,6 @@ import { Watchdog } from '../fence/watchdog.ts'
 import { type OpenWatchdog, openTestingWatchdog } from '../fence/watchdog-device.ts'
 import type { Fence } from '../ports/fence.ts'
 import type { Log } from '../ports/log.ts'
-import type { PeerGuard } from '../ports/peer-lease.ts'
 import { systemClock } from '../system/clock.ts'
 import { timeGuard } from './guard-timing.ts'
 
@@ -25,7 +24,7 @@ export function hasGuard(config: Config): boolean {
 /** The lease guard, as the agent uses it. */
 export interface GuardParts {
   readonly fence: Fence
-  readonly peerGuard: PeerGuard
+  readonly peerGuard: PeerLeaseGuard
   readonly timeGuard: () => Promise<number | string>
   /** Reports once each kill of this member's server by the guard. Returns `null` if there was no new one. */
   readonly newStrike: () => Promise<Strike | null>

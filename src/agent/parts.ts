@@ -3,13 +3,13 @@ import type { WaitingAgent } from '../api/waiting.ts'
 import type { MemberProblems } from '../cluster/reports/member-problem.ts'
 import type { Config } from '../config/types.ts'
 import type { Store, StoreIdentity } from '../dcs/tree/store.ts'
+import type { PeerLeaseGuard } from '../fence/peer-guard.ts'
 import type { Strike } from '../fence/strike.ts'
 import type { Logging } from '../log/logging.ts'
 import type { Clock, Random } from '../ports/clock.ts'
 import type { AgentControl } from '../ports/control.ts'
 import type { Fence } from '../ports/fence.ts'
 import type { Insight } from '../ports/insight.ts'
-import type { PeerGuard } from '../ports/peer-lease.ts'
 import type { Peers } from '../ports/peers.ts'
 import type { LocalPostgres } from '../postgres/postgres.ts'
 import type { CycleJournal } from './journal.ts'
@@ -38,7 +38,7 @@ export interface AgentParts {
   /** Called when the credentials or certificates for calls to other members have changed. */
   readonly reconnectPeers: (config: Config) => void
   readonly fence: Fence
-  readonly peerGuard: PeerGuard
+  readonly peerGuard: PeerLeaseGuard
   readonly timeGuard: () => Promise<number | string>
   /** Called when the configuration of the fence, or the lease that it watches, has changed. */
   readonly reconfigureFence: () => Promise<void>

@@ -1,4 +1,4 @@
-import { parsePeerLeaseRequest } from '../cluster/keys/peer-lease.ts'
+import { parsePeerLeaseRequest, watchingAnswer } from '../cluster/keys/peer-lease.ts'
 import { badRequest } from './actions.ts'
 import { parseBody } from './body.ts'
 import type { Handler } from './call.ts'
@@ -14,5 +14,6 @@ export const peerLease: Handler = (request, call) => {
   const message = parsePeerLeaseRequest(body.object)
   if (typeof message === 'string') return text(400, message)
   const answer = call.control.receivePeerLease?.(message)
-  return answer?.kind === 'granted' ? text(200, answer.ticket) : text(409, answer?.reason ?? 'fast_failover is off')
+  if (answer?.kind !== 'granted') return text(409, answer?.reason ?? 'fast_failover is off')
+  return text(200, answer.watchesEcho ? watchingAnswer(answer.ticket) : answer.ticket)
 }

@@ -509,6 +509,8 @@ export interface MemberReport {
       readonly voters?: readonly string[]
       /** The Raft address of a witness that votes too */
       readonly witness?: string
+      /** Why fast_failover_agent_grace is set but has no effect */
+      readonly no_grace?: string
       /** The fast_failover_timeout that the leader has read */
       readonly configured_ms?: number | null
       /** That timeout is below 1 s */

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
-import { mkdtempSync, readdirSync, readFileSync, rmSync, truncateSync } from 'node:fs'
+import { mkdtempSync, readdirSync, readFileSync, rmSync, truncateSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join, resolve } from 'node:path'
 import { type TestContext, test } from 'node:test'
@@ -176,3 +176,92 @@ test(
     assert.deepEqual(readdirSync(directory), [])
   },
 )
+
+const ECHOES = { voter: 0, intervalMs: 50, leaseMs: 60_000, graceMs: 60_000 }
+
+/** Gives the guard a stand-in for psql, which notes each statement in a file and then runs `answer`. */
+async function addEcho({ directory }: Rig, guard: PeerLeaseGuard, answer: string, terms = ECHOES) {
+  const asked = join(directory, `asked-${terms.voter}`)
+  writeFileSync(asked, '')
+  const client = spawn('sh', ['-c', `while read -r line; do echo >> "$0"; ${answer}; done`, asked], { cwd: directory })
+  const exited = once(client, 'exit')
+  const session = { pid: 42, name: 'guard' }
+  const echo = await guard.addEcho(terms, async () => ({
+    session,
+    statements: client.stdin,
+    answers: client.stdout,
+    kill: () => client.kill(),
+  }))
+  if (typeof echo === 'string') assert.fail(echo)
+  const untilAsked = async (times: number) => {
+    while (readFileSync(asked).length < times) await sleep(5)
+  }
+  return { echo, exited, untilAsked, asked: () => readFileSync(asked).length }
+}
+
+test(
+  'echoes renew the lease only after a permission, and end when a later agent unbinds the guard',
+  options,
+  async (t) => {
+    const rig = await setUp(t)
+    const guard = rig.newGuard()
+    await guard.bind(inMs(500), 60_000, TERMS)
+    const { echo, exited, asked, untilAsked } = await addEcho(rig, guard, 'echo 42')
+    await rig.untilBoth('T')
+    assert.equal(asked(), 0)
+    echo.permit(inMs(0), inMs(20_000))
+    await untilAsked(2)
+    await rig.untilBoth('S')
+    const next = rig.newGuard()
+    await next.inherit()
+    assert.ok(next.expiredForMs() < -20_000)
+    await next.unbind()
+    await exited
+    await guard.unbind()
+  },
+)
+
+test('echoes keep the server running until the grace is over', options, async (t) => {
+  const rig = await setUp(t)
+  const guard = rig.newGuard()
+  await guard.bind(inMs(2000), 60_000, TERMS)
+  const { echo } = await addEcho(rig, guard, 'echo 42', { ...ECHOES, leaseMs: 3000, graceMs: 1500 })
+  const echoedUntil = inMs(2900)
+  echo.permit(inMs(0), inMs(2000))
+  await rig.untilBoth('T')
+  assert.ok(systemClock.now() >= echoedUntil && guard.hasExpired())
+  await guard.unbind()
+})
+
+test('an answer after the end of the lease, or from another backend, resumes nothing', options, async (t) => {
+  for (const answer of ['until [ -e late ]; do sleep 0.01; done; echo 42', 'echo 421']) {
+    const rig = await setUp(t)
+    const guard = rig.newGuard()
+    await guard.bind(inMs(1500), 60_000, TERMS)
+    const { echo, asked } = await addEcho(rig, guard, answer)
+    echo.permit(inMs(0), inMs(1500))
+    await rig.untilBoth('T')
+    writeFileSync(join(rig.directory, 'late'), '')
+    await sleep(300)
+    assert.deepEqual([asked(), guard.hasExpired(), statOf(rig.server.pid)[0]], [1, true, 'T'])
+    await guard.unbind()
+  }
+})
+
+test('of three voters it takes the echoes of two, and none prevents a kill', options, async (t) => {
+  const rig = await setUp(t)
+  const guard = rig.newGuard()
+  await guard.bind(inMs(500), 60_000, { ...TERMS, voters: [...TERMS.voters, ...TERMS.voters, ...TERMS.voters] })
+  for (const [voter, state] of [
+    [0, 'T'],
+    [2, 'S'],
+  ] as const) {
+    const { echo, untilAsked } = await addEcho(rig, guard, 'echo 42', { ...ECHOES, voter })
+    echo.permit(inMs(0), inMs(20_000))
+    await untilAsked(2)
+    await rig.untilBoth(state)
+    assert.equal(guard.hasExpired(), state === 'T')
+  }
+  await guard.kill()
+  assert.deepEqual(await rig.exited, [null, 'SIGKILL'])
+})

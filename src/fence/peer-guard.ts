@@ -1,13 +1,14 @@
 import { type ChildProcess, spawn } from 'node:child_process'
 import { fstatSync, writeSync } from 'node:fs'
 import { type FileHandle, rm } from 'node:fs/promises'
-import { type LeaseTerms, parseLeaseTerms } from '../cluster/keys/peer-lease.ts'
+import { type LeaseTerms, leaseQuorums, parseLeaseTerms } from '../cluster/keys/peer-lease.ts'
 import { errorText } from '../cluster/text/error-text.ts'
 import { parseJson, printJson } from '../cluster/text/json.ts'
 import type { Instant } from '../cluster/time.ts'
 import { openOwn } from '../files/own-file.ts'
-import type { PeerGuard } from '../ports/peer-lease.ts'
+import type { Echo, EchoTerms, PeerGuard } from '../ports/peer-lease.ts'
 import { raiseAutogroup } from '../system/priority.ts'
+import { type EchoClient, echoedUntil, startEcho } from './echoes.ts'
 import { GuardClock } from './guard-clock.ts'
 import { moveDeadline, type PeerRecord, parsePeerRecord, printPeerRecord, RECORD_BYTES } from './lease-file.ts'
 import type { LeaseGuardDeps, LeaseGuardOptions } from './lease-guard.ts'
@@ -27,6 +28,8 @@ interface Binding {
    */
   printed: DataView | null
   watcher: ChildProcess | null
+  /** The last source of echoes that this agent has started, for each voter. */
+  readonly echoes: (Echo | null)[]
   /** The guard process that carries out the last order to resume or kill the server. It repeats a kill until it succeeds. */
   executor?: ChildProcess
 }
@@ -63,7 +66,7 @@ export class PeerLeaseGuard implements PeerGuard {
     const { buffer } = await file.read(Buffer.alloc(RECORD_BYTES), 0, RECORD_BYTES, 0)
     const record = parsePeerRecord(buffer)
     if (record && record.deadlineMs !== 0 && this.#isCurrent(record)) {
-      this.#binding = { path, file, offsetMs: 0, record, printed: null, watcher: null }
+      this.#binding = { path, file, offsetMs: 0, record, printed: null, watcher: null, echoes: [] }
       const { buffer: text, bytesRead } = await file.read(Buffer.alloc(TERMS.maxBytes), 0, TERMS.maxBytes, TERMS.at)
       return { terms: parseLeaseTerms(parseJson(text.toString('utf8', 0, bytesRead))) }
     }
@@ -89,6 +92,7 @@ export class PeerLeaseGuard implements PeerGuard {
         record,
         printed: null,
         watcher: null,
+        echoes: terms.voters.map(() => null),
       }
       this.#binding = binding
       writeTerms(binding, terms)
@@ -98,6 +102,24 @@ export class PeerLeaseGuard implements PeerGuard {
     } catch (error) {
       // The deadline is cleared, so that a guard that starts late finds nothing to do.
       await this.#end({ deadlineMs: 0 }, false).catch(() => this.#discard())
+      return errorText(error)
+    }
+  }
+
+  /** Lets the guard renew the present lease through the client that `logIn` starts. @returns the reason, if that fails */
+  async addEcho(terms: EchoTerms, logIn: () => Promise<EchoClient | string>): Promise<Echo | string> {
+    const binding = this.#binding
+    const client = await logIn()
+    if (typeof client === 'string') return client
+    try {
+      if (binding !== this.#binding || !binding?.printed) throw new Error('the peer lease has ended')
+      const { file, offsetMs, echoes } = binding
+      const needed = leaseQuorums(echoes.length).acknowledgements
+      const echo = startEcho(this.#options.program, { fd: file.fd, offsetMs, needed }, client, terms)
+      echoes[terms.voter] = echo
+      return echo
+    } catch (error) {
+      client.kill()
       return errorText(error)
     }
   }
@@ -131,11 +153,11 @@ export class PeerLeaseGuard implements PeerGuard {
   }
 
   hasExpired(): boolean {
-    return this.#binding !== null && this.#binding.record.deadlineMs <= this.#guardClock.now() + TICK_MS
+    return this.#binding !== null && deadlineOf(this.#binding) <= this.#guardClock.now() + TICK_MS
   }
 
   expiredForMs(): number {
-    return this.#binding ? this.#guardClock.now() - this.#binding.record.deadlineMs : 0
+    return this.#binding ? this.#guardClock.now() - deadlineOf(this.#binding) : 0
   }
 
   unbind(): Promise<void> {
@@ -164,6 +186,7 @@ export class PeerLeaseGuard implements PeerGuard {
     const binding = this.#binding
     if (!binding) return
     this.#binding = null
+    for (const echo of binding.echoes) echo?.close()
     await binding.file.close()
     await rm(binding.path, { force: true })
   }
@@ -202,6 +225,11 @@ export class PeerLeaseGuard implements PeerGuard {
       child.stdout?.destroy()
     })
   }
+}
+
+/** The deadlines 0 and 1 are orders, which no echo changes. */
+function deadlineOf({ record: { deadlineMs }, file }: Binding): number {
+  return deadlineMs <= 1 ? deadlineMs : Math.max(deadlineMs, echoedUntil(file.fd))
 }
 
 function exists(pid: number): boolean {

@@ -1,5 +1,11 @@
 import type { Member } from '../cluster/keys/member.ts'
-import type { FastFailoverState, LeaseTerms, PeerLeaseAnswer, PeerLeaseRequest } from '../cluster/keys/peer-lease.ts'
+import type {
+  EchoSession,
+  FastFailoverState,
+  LeaseTerms,
+  PeerLeaseAnswer,
+  PeerLeaseRequest,
+} from '../cluster/keys/peer-lease.ts'
 import type { Version } from '../cluster/keys/stored.ts'
 import type { SilenceReport } from '../cluster/silences.ts'
 import type { Instant } from '../cluster/time.ts'
@@ -58,6 +64,40 @@ export interface PeerGuard {
   unbind(): Promise<void>
   /** Kills the bound server without resuming it. */
   kill(): Promise<void>
+}
+
+/** An echo is a statement by which the lease guard renews the peer lease against one voter's PostgreSQL (docs/development/peer-lease.md). */
+export interface EchoTerms {
+  /** The voter's position in the `LeaseTerms`. */
+  readonly voter: number
+  readonly intervalMs: number
+  /** The lease from sending an echo. */
+  readonly leaseMs: number
+  readonly graceMs: number
+}
+
+/** The guard's source of echoes for one voter. It outlives the agent, and ends when the guard is unbound. */
+export interface Echo {
+  readonly session: EchoSession
+  /**
+   * Lets the guard send echoes for `graceMs`, beginning at `from`. A later call replaces that time.
+   * @param leaseEnd the end of the lease that the voter's agent has granted
+   */
+  permit(from: Instant, leaseEnd: Instant): void
+  /** No echo is sent after this call. */
+  close(): void
+}
+
+export type EchoLook =
+  /** `mark` changes before the session answers a statement. */
+  { readonly kind: 'seen'; readonly mark: string } | { readonly kind: 'gone' | 'unknown' }
+
+export interface EchoSessions {
+  /** Logs in to a voter's PostgreSQL for the bound guard. @returns the reason, if that fails */
+  open(member: Member, terms: EchoTerms): Promise<Echo | string>
+  /** Looks at the primary's session on this member's PostgreSQL. */
+  look(session: EchoSession, signal: AbortSignal): Promise<EchoLook>
+  terminate(session: EchoSession, signal: AbortSignal): Promise<void>
 }
 
 /** Sends one request to another member, without retries. A missing answer counts as a refusal, with the transport error as its reason. */

@@ -13,6 +13,7 @@ import { type Context, createContext, type Surroundings } from './context.ts'
 import { LocalDataDirectory } from './data-directory.ts'
 import { dataDirectoryModes, errorText } from './files.ts'
 import { Lifecycle, type LifecycleHooks } from './lifecycle/lifecycle.ts'
+import { GuardSessions } from './monitoring/echo-sessions.ts'
 import { LocalProbes } from './monitoring/probes.ts'
 import { OtherSiteServers } from './monitoring/site-servers.ts'
 import { WatchedServer } from './processes/watched-server.ts'
@@ -30,6 +31,7 @@ import { WalKeeper } from './wal-space/keeper.ts'
 
 /** The PostgreSQL server beside this agent: its ports, and the operations that the agent needs outside the HA cycle. */
 export interface LocalPostgres {
+  readonly guardSessions: GuardSessions
   /** Each port is implemented by the part that does the work. */
   readonly ports: ReturnType<typeof createPorts>
   readonly otherSite: SiteServers
@@ -50,6 +52,7 @@ export function createPostgres(surroundings: Surroundings): LocalPostgres {
   return {
     ports,
     otherSite,
+    guardSessions: new GuardSessions(context, sql),
     async adopt(signal) {
       // Files that child processes create get the access of the data directory: the owner only, or also the group (spec 2.1).
       process.umask((await dataDirectoryModes(dataDirectory.path)).directory === 0o750 ? 0o027 : 0o077)

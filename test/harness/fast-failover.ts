@@ -16,7 +16,7 @@ export async function armedPrimary(cluster: Cluster, limitMs: number): Promise<M
         .logSince()
         .match(/Fast failover is .*/g)
         ?.at(-1)
-        ?.replace(/ and the witness at .*/, '') === armed,
+        ?.replace(/ and the witness at .*| \(fast_failover_agent_grace .*/, '') === armed,
   )
   return primary
 }

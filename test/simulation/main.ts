@@ -15,6 +15,7 @@ const USAGE = `Runs clusters of the real decision code in a virtual world with f
       --pardon NAMES    do not look at these invariants
       --store NAME      the clusters have this store: ${Object.keys(REAL_STORES).join(', ')}
       --fast-failover   the clusters have fast_failover on
+      --agent-grace     with --fast-failover, they also have fast_failover_agent_grace
       --sites           the members are spread over sites
       --archive         primaries archive their WAL, and standbys restore from the archive
       --clones          members are cloned too
@@ -42,6 +43,7 @@ async function main(): Promise<number> {
       lines: { type: 'string', default: '60' },
       'no-shrink': { type: 'boolean', default: false },
       'keep-going': { type: 'boolean', default: false },
+      'agent-grace': { type: 'boolean', default: false },
       'fast-failover': { type: 'boolean', default: false },
       sites: { type: 'boolean', default: false },
       archive: { type: 'boolean', default: false },
@@ -82,6 +84,7 @@ async function main(): Promise<number> {
       traceLines: 0,
       pardoned,
       store,
+      hasGrace: values['agent-grace'],
       fastFailover: values['fast-failover'],
       hasSites: values.sites,
       hasArchive: values.archive,
@@ -128,7 +131,7 @@ async function explain(
   const option = smaller.without.size > 0 ? ` --without ${[...smaller.without].join(',')}` : ''
   const store = request.store === null ? '' : ` --store ${request.store}`
   say(
-    `\nreplay: npm run sim -- --seed ${result.seed} --hours ${request.hours}${store}${request.fastFailover ? ' --fast-failover' : ''}${request.hasSites ? ' --sites' : ''}${request.hasArchive ? ' --archive' : ''}${request.hasClones ? ' --clones' : ''} --recoveries ${request.recoveries}${option}`,
+    `\nreplay: npm run sim -- --seed ${result.seed} --hours ${request.hours}${store}${request.fastFailover ? ' --fast-failover' : ''}${request.hasGrace ? ' --agent-grace' : ''}${request.hasSites ? ' --sites' : ''}${request.hasArchive ? ' --archive' : ''}${request.hasClones ? ' --clones' : ''} --recoveries ${request.recoveries}${option}`,
   )
 }
 

@@ -28,6 +28,8 @@ export interface RunRequest {
   readonly store: RealStore | null
   /** All clusters have `fast_failover` on. Their heartbeats make the run several times slower. */
   readonly fastFailover?: boolean
+  /** They also have `fast_failover_agent_grace`. */
+  readonly hasGrace?: boolean
   /** The members are spread over sites. */
   readonly hasSites?: boolean
   /** All clusters but standby clusters have a WAL archive. */
@@ -72,8 +74,9 @@ export async function runSeed(request: RunRequest): Promise<RunResult> {
   const kinds = request.hasClones ? [...usual, 'member cloned' as const] : usual
   const placed = request.hasSites ? withSites(drawn) : drawn
   const options = request.hasArchive && !placed.standby ? { ...placed, archive: true } : placed
+  const fast = { fast_failover: true, ...(request.hasGrace && { fast_failover_agent_grace: 10 }) }
   const world = new World(
-    request.fastFailover ? { ...options, dynamicConfig: { ...options.dynamicConfig, fast_failover: true } } : options,
+    request.fastFailover ? { ...options, dynamicConfig: { ...options.dynamicConfig, ...fast } } : options,
   )
   const happened: PlannedFault[] = []
   const bound = healingBoundMs(world)

@@ -1,5 +1,6 @@
 import { join } from 'node:path'
 import { hostNetwork } from '../../cluster/connections/listed-hosts.ts'
+import { AGENT_GRACE_MS } from '../../cluster/keys/peer-lease.ts'
 import { joinHostPort } from '../../cluster/text/host-port.ts'
 import type { JsonObject } from '../../cluster/text/json.ts'
 import { type Host, suitsStrictMode, synchronousCount, TLS_FILES } from '../../system/host-files.ts'
@@ -74,6 +75,7 @@ export function memberFile(cluster: NewCluster, { name, address }: Host, hasLoca
       dcs: {
         ...replicationSettings(cluster),
         fast_failover: cluster.fastFailover,
+        fast_failover_agent_grace: AGENT_GRACE_MS.ofNewClusters / 1000,
         rebuild_replicas: true,
         warm_standbys: true,
         maximum_lag_on_failover: 1048576,

@@ -1,6 +1,7 @@
 import { fields, hostsIn, rulesIn } from '../../cluster/connections/listed-hosts.ts'
 import { fromOtherSite, OTHER_SITE_SLOT } from '../../cluster/connections/other-site.ts'
 import { slotName } from '../../cluster/connections/slot-name.ts'
+import { AGENT_GRACE_MS } from '../../cluster/keys/peer-lease.ts'
 import { clusterSettings, DEFAULT_TIMING } from '../../cluster/settings/settings.ts'
 import { joinHostPort, splitHostPort } from '../../cluster/text/host-port.ts'
 import { isObject, type JsonObject, sectionOf } from '../../cluster/text/json.ts'
@@ -122,6 +123,7 @@ function standbySettings(cluster: NewCluster, first: FirstCluster): JsonObject {
   const isAlike = replication === replicationOf(first.dynamic) && hosts.length === serversOf(first).length
   const settings = mergePatch(without(first.dynamic, OWN_SETTINGS), {
     ...(isAlike ? {} : replicationSettings(cluster)),
+    fast_failover_agent_grace: first.dynamic['fast_failover_agent_grace'] ?? AGENT_GRACE_MS.ofNewClusters / 1000,
     ...(fastFailover ? { fast_failover: true } : {}),
     // `routing.required` is not copied, because a required router that serves only the first site would block every switchover.
     ...(isObject(first.dynamic['routing']) ? { routing: { required: null } } : {}),

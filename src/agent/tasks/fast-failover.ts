@@ -1,5 +1,5 @@
 import { randomUUID } from 'node:crypto'
-import { witnessAddress } from '../../cluster/keys/peer-lease.ts'
+import { watchingAnswer, witnessAddress } from '../../cluster/keys/peer-lease.ts'
 import { inOneLine } from '../../cluster/text/values.ts'
 import type { Config } from '../../config/types.ts'
 import type { PeerLeasePorts } from '../../ha/fast-failover/context.ts'
@@ -16,10 +16,20 @@ export function peerLeasePorts(
   address: VirtualAddress | null,
 ): PeerLeasePorts {
   const { settings, peers, store } = parts
+  const { guardSessions } = parts.server
   const isGuarded = hasGuard(settings.config)
   return {
     lock: store,
     guard: address ? withAddress(parts.peerGuard, address) : parts.peerGuard,
+    echoes: {
+      // Clients of a virtual IP would have no server for the whole grace, where a failover gives them one.
+      open: async (member, terms) =>
+        address
+          ? 'the virtual IP expires while the agent is away'
+          : parts.peerGuard.addEcho(terms, () => guardSessions.logIn(member)),
+      look: (session, signal) => guardSessions.look(session, signal),
+      terminate: (session, signal) => guardSessions.terminate(session, signal),
+    },
     timeGuard: parts.timeGuard,
     newTicket: randomUUID,
     localObstacle: () => localObstacle(settings.config, isGuarded),
@@ -42,6 +52,8 @@ export function peerLeasePorts(
       if (reply.kind === 'silent') return { kind: 'refused', reason: reply.reason }
       // The answer must contain the ticket (the random ID of the voter's enrollment), because a proxy that answers 200 to everything has promised
       // nothing.
+      if (request.kind === 'heartbeat' && reply.status === 200 && reply.body === watchingAnswer(request.ticket))
+        return { kind: 'granted', ticket: request.ticket, watchesEcho: true }
       const isTicket = request.kind === 'enroll' ? TICKET.test(reply.body) : reply.body === request.ticket
       if (reply.status === 200 && isTicket) return { kind: 'granted', ticket: reply.body }
       return { kind: 'refused', reason: `HTTP ${reply.status} ${inOneLine(reply.body, 100)}` }

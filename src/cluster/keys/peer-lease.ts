@@ -7,6 +7,7 @@ import { type Version, version } from './stored.ts'
 export const PEER_LEASE_MS = { min: 500, default: 1500, max: 10_000 }
 const TEXT_MAX = 500
 export const VOTERS_MAX = 16
+export const AGENT_GRACE_MS = { ofNewClusters: 10_000, max: 30_000 }
 
 export const isPeerLeaseMs = (ms: number): boolean => ms >= PEER_LEASE_MS.min && ms <= PEER_LEASE_MS.max
 
@@ -28,6 +29,9 @@ export const witnessUrl = (raftAddress: string): string => `${WITNESS_SCHEME}${r
 export const witnessAddress = (url: string): string | null =>
   url.startsWith(WITNESS_SCHEME) ? url.slice(WITNESS_SCHEME.length) : null
 
+/** The session of the primary's lease guard on a voter's PostgreSQL, by its backend and its `application_name`. */
+export type EchoSession = { readonly pid: number; readonly name: string }
+
 export type Heartbeat = {
   readonly kind: 'heartbeat'
   readonly ticket: string
@@ -42,6 +46,8 @@ export type Heartbeat = {
    * consents.
    */
   readonly timeout_ms?: number
+  /** The session that the voter is asked to watch. The guard no longer uses any other. A voter of a release before 5.5 ignores it. */
+  readonly echo?: EchoSession & { readonly grace_ms: number }
 }
 
 /**
@@ -68,8 +74,11 @@ export type VoterRequest =
 export type PeerLeaseRequest = VoterRequest | { readonly kind: 'leaving'; readonly ticket: string }
 
 export type PeerLeaseAnswer =
-  | { readonly kind: 'granted'; readonly ticket: string }
+  | { readonly kind: 'granted'; readonly ticket: string; readonly watchesEcho?: true }
   | { readonly kind: 'refused'; readonly reason: string }
+
+/** The body of the HTTP answer with which a voter grants a heartbeat and watches its session. Any other grant is the ticket alone. */
+export const watchingAnswer = (ticket: string): string => `${ticket} watching`
 
 const isText = (value: Json | undefined): value is string =>
   typeof value === 'string' && value !== '' && value.length <= TEXT_MAX
@@ -99,7 +108,17 @@ export function parsePeerLeaseRequest(body: JsonObject): PeerLeaseRequest | stri
     return wrong('consents', 'a number from 1 to that of the voters')
   if (timeoutMs !== undefined && !isTimeout) return wrongTimeout()
   const optional = { ...(consents !== undefined && { consents }), ...(isTimeout && { timeout_ms: timeoutMs }) }
-  return { kind, ticket, sequence, lock: version(lock), voters, ...optional }
+  const echo = parseEcho(body['echo'])
+  if (!echo && body['echo'] !== undefined)
+    return wrong('echo', `an object with pid, name, and a grace_ms of at most ${AGENT_GRACE_MS.max}`)
+  return { kind, ticket, sequence, lock: version(lock), voters, ...optional, ...(echo && { echo }) }
+}
+
+function parseEcho(value: Json | undefined): Heartbeat['echo'] {
+  if (!isObject(value)) return undefined
+  const { pid, name, grace_ms: graceMs } = value
+  const isValid = isCount(pid) && pid > 0 && isText(name) && isCount(graceMs) && graceMs <= AGENT_GRACE_MS.max
+  return isValid ? { pid, name, grace_ms: graceMs } : undefined
 }
 
 /** A member that the DCS lists, but that has no vote on the current peer lease. It can still take over. */
@@ -157,14 +176,26 @@ type ArmedState = {
   readonly voters: readonly string[]
   readonly witness?: string
   readonly fallback?: Fallback
+  /** Why `fast_failover_agent_grace` is set but has no effect. */
+  readonly no_grace?: string
 }
 
 /** @param reason why the peer lease has a longer timeout than the configured one, or `null` if it has the configured one */
-export function armedState({ voters: all, timeoutMs }: LeaseTerms, reason: string | null): ArmedState {
+export function armedState(
+  { voters: all, timeoutMs }: LeaseTerms,
+  reason: string | null,
+  noGrace: string | null = null,
+): ArmedState {
   const [witness] = all.flatMap(({ url }) => witnessAddress(url) ?? [])
   const voters = all.filter(({ url }) => witnessAddress(url) === null).map(({ name }) => name)
   const fallback = reason !== null && { fallback: { timeout: timeoutMs / 1000, reason } }
-  return { armed: true, voters, ...(witness !== undefined && { witness }), ...fallback }
+  return {
+    armed: true,
+    voters,
+    ...(witness !== undefined && { witness }),
+    ...fallback,
+    ...(noGrace !== null && { no_grace: noGrace }),
+  }
 }
 
 export function stateText(state: FastFailoverState): string {
@@ -173,13 +204,14 @@ export function stateText(state: FastFailoverState): string {
   return `armed, ${votersText(state)}${fallback ? `, with a timeout of ${fallback.timeout} s for now: ${fallback.reason}` : ''}`
 }
 
-export function votersText({ voters, witness }: ArmedState): string {
-  return `voters: ${voters.join(', ')}${witness === undefined ? '' : ` and the witness at ${witness}`}`
+export function votersText({ voters, witness, no_grace: noGrace }: ArmedState): string {
+  const grace = noGrace === undefined ? '' : ` (fast_failover_agent_grace has no effect with ${noGrace})`
+  return `voters: ${voters.join(', ')}${witness === undefined ? '' : ` and the witness at ${witness}`}${grace}`
 }
 
 export function parseFastFailoverState(value: Json | undefined): FastFailoverState | null {
   if (!isObject(value)) return null
-  const { armed, voters, witness, reason } = value
+  const { armed, voters, witness, reason, no_grace: noGrace } = value
   const short = value['short_timeout'] === true && { short_timeout: true as const }
   if (armed !== true)
     return { ...short, armed: false, reason: typeof reason === 'string' ? inOneLine(reason, TEXT_MAX) : '' }
@@ -190,6 +222,7 @@ export function parseFastFailoverState(value: Json | undefined): FastFailoverSta
     armed,
     voters: shown,
     ...(typeof witness === 'string' && { witness: inOneLine(witness, TEXT_MAX) }),
+    ...(typeof noGrace === 'string' && { no_grace: inOneLine(noGrace, TEXT_MAX) }),
     ...parseFallback(value['fallback']),
   }
 }

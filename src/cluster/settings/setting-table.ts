@@ -1,4 +1,4 @@
-import { isPeerLeaseMs, isShortTimeout, PEER_LEASE_MS } from '../keys/peer-lease.ts'
+import { AGENT_GRACE_MS, isPeerLeaseMs, isShortTimeout, PEER_LEASE_MS } from '../keys/peer-lease.ts'
 import { isRouterName } from '../reports/routing.ts'
 import { isObject, type Json, type JsonObject } from '../text/json.ts'
 import { isTruthy, parseBool, parseInteger, parseReal, shortForm, textForm } from '../text/values.ts'
@@ -75,6 +75,12 @@ export function peerLeaseTimeout(document: JsonObject): number | undefined {
   if (given === undefined || !isShortTimeout(Math.round(given * 1000))) return given
   return SETTINGS.synchronous_mode.read(document['synchronous_mode']) === 'off' ? undefined : given
 }
+
+const AGENT_GRACE = seconds(
+  `a number of seconds from 0 to ${AGENT_GRACE_MS.max / 1000}`,
+  'number',
+  (given) => given >= 0 && given * 1000 <= AGENT_GRACE_MS.max,
+)
 
 const HOLD_LIMIT = seconds(
   `a number of seconds from 0 to ${HOLD_LIMIT_MAX_S}`,
@@ -284,6 +290,11 @@ export const SETTINGS = /* @__PURE__ */ table(() => ({
       isOurs: true,
     },
   ),
+  fast_failover_agent_grace: setting(AGENT_GRACE, 0, {
+    meaning: 'Seconds for which stalled or crashed agents cause no fast failover while their hosts run, up to 30.',
+    validates: 'empty',
+    isOurs: true,
+  }),
   rebuild_replicas: setting(BOOLEAN, false, {
     meaning: 'A replica whose WAL is gone gets a new copy, if that destroys no commit.',
     isOurs: true,

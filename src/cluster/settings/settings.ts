@@ -73,6 +73,8 @@ export interface ClusterSettings {
   readonly warmsStandbys: boolean
   /** The length of the peer lease; `null`: fast failover is off. */
   readonly peerLeaseMs: number | null
+  /** How long the lease guard may renew the peer lease without the agents. */
+  readonly agentGraceMs: number
   /** Fast failover is on, and no `primary_start_timeout` is set that would give a crashed primary time for its crash recovery. */
   readonly failsOverOnCrash: boolean
   readonly maxTimelinesHistory: number
@@ -201,6 +203,7 @@ export function clusterSettings(
     rebuildsReplicas: read('rebuild_replicas'),
     warmsStandbys: read('warm_standbys') && !read('pause') && parseStandbyCluster(document['standby_cluster']) === null,
     peerLeaseMs: peerLeaseMs(document),
+    agentGraceMs: Math.round(read('fast_failover_agent_grace') * 1000),
     failsOverOnCrash: peerLeaseMs(document) !== null && explicitStartTimeout(document) === undefined,
     maxTimelinesHistory: read('max_timelines_history'),
     memberSlotsTtlMs: read('member_slots_ttl') * 1000,

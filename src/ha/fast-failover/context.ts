@@ -1,11 +1,12 @@
 import type { Clock } from '../../ports/clock.ts'
 import type { RaftGroup } from '../../ports/insight.ts'
-import type { PeerGuard, RevocableLock, SendPeerLease } from '../../ports/peer-lease.ts'
+import type { EchoSessions, PeerGuard, RevocableLock, SendPeerLease } from '../../ports/peer-lease.ts'
 import type { Ha } from '../world.ts'
 
 export interface PeerLeasePorts {
   readonly lock: RevocableLock
   readonly guard: PeerGuard
+  readonly echoes: EchoSessions
   /** How many milliseconds the guard takes to suspend a server on this host, or why that is unknown. */
   readonly timeGuard: () => Promise<number | string>
   readonly send: SendPeerLease

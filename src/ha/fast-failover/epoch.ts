@@ -6,12 +6,13 @@ import { budgetOf, withBudget } from '../../ports/clock.ts'
 import { inStore } from '../world.ts'
 import { Acknowledgements, type NoteSilence } from './acknowledgements.ts'
 import { type PeerLeaseContext, Wakeup } from './context.ts'
+import { VoterEcho } from './echoes.ts'
 import { isWitness, nonVotersAmong } from './enrollment.ts'
 import { DCS_REPEAT_MS, type PeerTiming, peerTiming } from './timing.ts'
 
 type Scope = Pick<
   PeerLeaseContext,
-  'clock' | 'signal' | 'memory' | 'send' | 'lock' | 'guard' | 'log' | 'isDcsRestorable'
+  'clock' | 'signal' | 'memory' | 'send' | 'lock' | 'guard' | 'echoes' | 'log' | 'isDcsRestorable'
 >
 
 /** How a peer lease ended. `disarmed`: the voters have not revoked the leader key, and no longer can. `lost`: they may have revoked it. */
@@ -30,6 +31,8 @@ export class Epoch {
   readonly #ended: Wakeup
   readonly #noteSilence: NoteSilence
   #heard: Acknowledgements
+  /** These are in the order of the voters. */
+  readonly #echoes: readonly VoterEcho[]
   readonly #releases = new Set<string>()
   #nonVoters: readonly NonVoter[]
   #others: readonly Member[] | null = null
@@ -48,6 +51,7 @@ export class Epoch {
   ) {
     this.#c = scope
     this.voters = voters
+    this.#echoes = voters.map((_, i) => new VoterEcho(scope, i, timeoutMs))
     this.#nonVoters = nonVoters
     this.enrolledMs = timeoutMs
     this.#namedMs = timeoutMs
@@ -87,6 +91,26 @@ export class Epoch {
     if (JSON.stringify(members) === JSON.stringify(this.#nonVoters)) return
     this.#nonVoters = members
     this.#c.guard.keep(this.terms)
+  }
+
+  /** The logins begin only after the second heartbeat, so that they do not compete with the standbys that turn to a new primary. */
+  tendEchoes(others: readonly Member[]): void {
+    if (this.#sequence < 2) return
+    for (const [i, voter] of this.voters.entries())
+      void this.#echoes[i]?.tend(others.find(({ name }) => name === voter.name))
+  }
+
+  get hasEchoes(): boolean {
+    return this.#echoes.filter(({ announcement }) => announcement).length >= this.#heard.needed
+  }
+
+  /** Why the guard cannot renew the lease by itself; `null`: no reason is known. */
+  get echoFailure(): string | null {
+    const failed = this.voters.flatMap(({ name }, i) =>
+      this.#echoes[i]?.failure ? [`${name}: ${this.#echoes[i].failure}`] : [],
+    )
+    const left = this.voters.filter((one) => !isWitness(one)).length - failed.length
+    return left < this.#heard.needed ? (failed[0] ?? null) : null
   }
 
   /** The voters that have acknowledged nothing for `ms`. */
@@ -145,13 +169,18 @@ export class Epoch {
     const shorter = timeoutMs < this.enrolledMs && { timeout_ms: timeoutMs }
     const sent = { sentAt: clock.now(), timeoutMs }
     const budget = budgetOf(clock, peerTiming(timeoutMs).leaseMs, signal)
-    for (const { name, url, ticket } of voters)
-      void send(url, { kind: 'heartbeat', ticket, sequence, lock, voters, consents, ...shorter }, budget).then(
+    for (const [i, { name, url, ticket }] of voters.entries()) {
+      const echo = this.#echoes[i]?.announcement
+      const optional = { ...shorter, ...(echo && { echo }) }
+      void send(url, { kind: 'heartbeat', ticket, sequence, lock, voters, consents, ...optional }, budget).then(
         (answer) => {
           const leaseEnd = answer.kind === 'granted' ? this.#heard.note(name, sent, clock.now()) : null
-          if (leaseEnd !== null && this.#end === null) guard.extend(leaseEnd)
+          if (this.#end !== null) return
+          if (leaseEnd !== null) guard.extend(leaseEnd)
+          this.#echoes[i]?.noteAnswer(echo, sent, answer)
         },
       )
+    }
   }
 
   /**

@@ -217,9 +217,10 @@ export class PrimarySide {
       const now = clock.now()
       const isReviewed = elapsedMs(this.#reviewedAt, now) >= REVIEW_MS
       // After a stall of this agent the voters get one round trip to answer, so that the primary can fall back to the default timeout without a
-      // disarm.
-      if (isShortTimeout(epoch.timeoutMs) && elapsedMs(sentAt, now) >= 2 * intervalMs) stalledAt = now
-      const isExcused = elapsedMs(stalledAt, now) < epoch.timing.roundTripMs
+      // disarm. They get longer while the guard renews the lease, because a new epoch would begin without its sessions.
+      const { hasEchoes, timing } = epoch
+      if ((hasEchoes || isShortTimeout(epoch.timeoutMs)) && elapsedMs(sentAt, now) >= 2 * intervalMs) stalledAt = now
+      const isExcused = elapsedMs(stalledAt, now) < (hasEchoes ? timing.silenceMs : timing.roundTripMs)
       this.#endsBecause ??= (isReviewed ? this.#obstacle() : null) ?? this.#outdated(epoch, isReviewed, isExcused)
       if (this.#endsBecause !== null) return
       const doubt = this.#doubt(wantedMs, epoch, elapsedMs(begunAt, now))
@@ -228,7 +229,8 @@ export class PrimarySide {
       epoch.sendHeartbeat(timeoutMs)
       sentAt = now
       if (isReviewed) this.#reviewedAt = now
-      if (isReviewed || isChange) this.#publish(armedState(epoch.terms, doubt))
+      if (isReviewed || isChange) this.#publish(armedState(epoch.terms, doubt, epoch.echoFailure))
+      epoch.tendEchoes(this.#others())
       epoch.noteMembers(this.#others())
       if (elapsedMs(invitedAt, now) >= 2 * RETRY_MS) {
         invitedAt = now

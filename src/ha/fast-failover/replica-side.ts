@@ -6,11 +6,12 @@ import { isLeader } from '../lock/lease.ts'
 import { insideCycleMs } from '../waiting.ts'
 import { did, saw } from '../world.ts'
 import { type PeerLeaseContext, Wakeup } from './context.ts'
+import { EchoWatch } from './echo-watch.ts'
 import { isWitness } from './enrollment.ts'
 import { FenceCheck } from './fence-check.ts'
 import { fencedLeader, type Revocation, revocationOf } from './revocation.ts'
-import { DCS_REPEAT_MS, GUARD_SHARE, peerTiming, REPLACEMENT_MS, RESTORE_MS } from './timing.ts'
-import { judgeRequest, mayBeOutvoted, newVote, type Vote } from './vote.ts'
+import { DCS_REPEAT_MS, echoesEndMs, GUARD_SHARE, peerTiming, REPLACEMENT_MS, RESTORE_MS } from './timing.ts'
+import { echoed, judgeRequest, mayBeOutvoted, newVote, type Vote } from './vote.ts'
 
 /** A voter acts on consents only within this time. A DCS that is restored later may show the old version of the leader key again. */
 const REVOKE_WITHIN_MS = RESTORE_MS
@@ -19,6 +20,8 @@ const PROBE_MS = 100
 /** How long to wait for another voter's notice of a revocation. The DCS watch may report the deleted leader key before that notice arrives. */
 const NOTICE_MS = 250
 const LEAVING_REPEAT_MS = 50
+/** A voter checks at this interval whether its last look at the guard's session has ended. */
+const LOOK_POLL_MS = 25
 /** The voter prepares for the leader race this long before its promise ends. */
 const AHEAD_MS = 150
 /** After this share of the timeout, two heartbeats in a row are missing. */
@@ -34,6 +37,7 @@ export class ReplicaSide {
   #revoked: string | null = null
   #revocation: Revocation | null = null
   #check: FenceCheck | null = null
+  #echoWatch: EchoWatch | null = null
   #consentedAt: Instant = LONG_AGO
   /** When this voter last tried to revoke the leader key, in an unbroken series of attempts. It is set only with a DCS that cannot be restored. */
   #triedAt: Instant = LONG_AGO
@@ -79,6 +83,10 @@ export class ReplicaSide {
     if (typeof vote === 'string') return { kind: 'refused', reason: vote }
     if (request.kind === 'consent' && this.#fenceCheck?.showsLife)
       return { kind: 'refused', reason: "the primary's PostgreSQL still answers this member, or sends it WAL" }
+    if (request.kind === 'consent' && this.#echoWatch?.mayHoldLease(vote))
+      return { kind: 'refused', reason: "the primary's lease guard may still reach this member's PostgreSQL" }
+    if (request.kind === 'consent') this.#endEchoes()
+    if (request.kind === 'enroll') this.#echoWatch = null
     const isArmedNow = vote.heartbeat !== null && !this.#vote?.heartbeat
     this.#vote = vote
     if (isArmedNow) this.#watch(vote.ticket).catch((error: unknown) => log.error('Unexpected exception', error))
@@ -88,7 +96,28 @@ export class ReplicaSide {
       saw(this.#c, 'leader key revoked', { leader: vote.leader })
       this.#noteRevoked(vote)
     }
-    return { kind: 'granted', ticket: vote.ticket }
+    const watchesEcho = request.kind === 'heartbeat' && this.#watchEchoes(vote, request)
+    return { kind: 'granted', ticket: vote.ticket, ...(watchesEcho && { watchesEcho }) }
+  }
+
+  #watchEchoes(vote: Vote, { echo, ticket }: Heartbeat): boolean {
+    if (this.#echoWatch?.session.name !== echo?.name) {
+      const current = (): Vote | null =>
+        this.#vote?.ticket === ticket && this.#vote.state === 'promised' ? this.#vote : null
+      const prolong = (since: Instant | null): void => {
+        const promised = current()
+        if (promised) this.#vote = echoed(promised, since, this.#c.clock.now())
+      }
+      this.#echoWatch?.close()
+      this.#echoWatch = echo ? new EchoWatch(this.#c, echo, { current, prolong }) : null
+    }
+    return echo !== undefined && this.#echoWatch?.noteHeartbeat(vote, echo.grace_ms) === true
+  }
+
+  /** A paused machine's clock may have stood still. Its guard would then take the lease for running, and renew it for the whole grace. */
+  #endEchoes(): void {
+    if (this.#echoWatch) void this.#c.echoes.terminate(this.#echoWatch.session, this.#c.signal)
+    this.#echoWatch = null
   }
 
   /** Waits for the outcome of a running revocation of the leader key. A race that began without it would wait for the silent primary. */
@@ -149,6 +178,7 @@ export class ReplicaSide {
       const vote = this.#vote
       if (vote?.ticket !== ticket || vote.state === 'released' || !vote.heartbeat) return
       const overdueMs = elapsedMs(vote.promisedUntil, clock.now())
+      if (this.#echoWatch?.mayHoldLease(vote)) this.#keepTrying(vote)
       const silentAtMs = -vote.timeoutMs * (1 - SILENT_SHARE)
       if (overdueMs >= silentAtMs && !this.#fenceCheck) this.#beginCheck(vote)
       const nextMs = overdueMs < silentAtMs ? silentAtMs : -AHEAD_MS
@@ -159,7 +189,8 @@ export class ReplicaSide {
         const probeMs = Math.min(-overdueMs, vote.timeoutMs / GUARD_SHARE)
         await clock.sleep(Math.ceil(-overdueMs - probeMs), signal)
         await this.#probe(Math.max(1, Math.ceil(elapsedMs(clock.now(), vote.promisedUntil))))
-      } else if (this.#leftToRevokeMs(vote) <= 0 || memory.settings.paused) await clock.sleep(DCS_REPEAT_MS, signal)
+      } else if (this.#leftToRevokeMs(vote) <= 0 || memory.settings.paused) await this.#standBy(vote, overdueMs)
+      else if (this.#echoWatch?.mayHoldLease(vote)) await clock.sleep(LOOK_POLL_MS, signal)
       else {
         if (!this.#fenceCheck?.hasProbed) await this.#probe(PROBE_MS)
         await this.#tryToRevoke(vote, vote.heartbeat)
@@ -167,6 +198,14 @@ export class ReplicaSide {
         else await clock.sleep(DCS_REPEAT_MS, signal)
       }
     }
+  }
+
+  /** Echoes to another voter may keep the primary running. That voter needs this one's consent afterwards, which an old answer would withhold. */
+  #standBy({ enrolledMs }: Vote, overdueMs: number): Promise<void> {
+    const { clock, signal, memory } = this.#c
+    const { agentGraceMs } = memory.settings
+    const mayBeAsked = agentGraceMs > 0 && overdueMs < echoesEndMs(enrolledMs, agentGraceMs) + REVOKE_WITHIN_MS
+    return mayBeAsked && this.#fenceCheck?.showsLife ? this.#probe(DCS_REPEAT_MS) : clock.sleep(DCS_REPEAT_MS, signal)
   }
 
   #beginCheck({ leader, promisedUntil }: Vote): void {
@@ -189,8 +228,8 @@ export class ReplicaSide {
     void withBudget(clock, AHEAD_MS, signal, (budget) => peers.statuses(others, budget))
   }
 
-  #leftToRevokeMs({ promisedUntil }: Vote): number {
-    return REVOKE_WITHIN_MS - elapsedMs(Math.max(promisedUntil, this.#triedAt) as Instant, this.#c.clock.now())
+  #leftToRevokeMs({ revocableFrom }: Vote): number {
+    return REVOKE_WITHIN_MS - elapsedMs(Math.max(revocableFrom, this.#triedAt) as Instant, this.#c.clock.now())
   }
 
   /**

@@ -28,6 +28,13 @@ export function peerTiming(timeoutMs: number): PeerTiming {
   return { intervalMs, roundTripMs: sixth, silenceMs: timeoutMs / 2, leaseMs: timeoutMs - sixth }
 }
 
+/** The guard begins its echoes this long after the last acknowledged heartbeat, when the answer to the next one is overdue. */
+export const firstEchoMs = (timeoutMs: number): number => Math.round(0.4 * timeoutMs)
+
+/** A voter's bound on the lease that echoes can add to one heartbeat. It has the same margin for drift as a promise. */
+export const echoesEndMs = (enrolledMs: number, graceMs: number): number =>
+  Math.ceil(1.2 * (firstEchoMs(enrolledMs) + graceMs)) + enrolledMs
+
 /** For a timeout below 1 s the voters enroll with the default. The heartbeats then name the shorter timeout. */
 export const enrolledTimeoutMs = (wantedMs: number): number =>
   isShortTimeout(wantedMs) ? PEER_LEASE_MS.default : wantedMs

@@ -12,20 +12,43 @@ export interface Vote {
   readonly state: 'promised' | 'consented' | 'released'
   /** The voter gives no consent before this moment. It never moves back, because the primary may hold a lease from any granted heartbeat. */
   readonly promisedUntil: Instant
+  /**
+   * The time to revoke the leader key is counted from here. That is the end of the promise, unless an echo has prolonged it: an agent that has
+   * stalled may see an echo long after it was sent.
+   */
+  readonly revocableFrom: Instant
   /** The newest heartbeat; `null`: the primary has not armed this epoch yet. */
   readonly heartbeat: Heartbeat | null
 }
 
 export function newVote(ticket: string, leader: string, timeoutMs: number, now: Instant): Vote {
   const promisedUntil = later(now, timeoutMs)
-  return { ticket, leader, enrolledMs: timeoutMs, timeoutMs, state: 'promised', promisedUntil, heartbeat: null }
+  return {
+    ticket,
+    leader,
+    enrolledMs: timeoutMs,
+    timeoutMs,
+    state: 'promised',
+    promisedUntil,
+    revocableFrom: promisedUntil,
+    heartbeat: null,
+  }
 }
 
 function renewed(vote: Vote, heartbeat: Heartbeat, now: Instant): Vote {
   // The first heartbeat gets the enrolled timeout even if it names a shorter one, because the primary already holds a lease of that length.
   const namedMs = (vote.heartbeat && heartbeat.timeout_ms) ?? vote.enrolledMs
   const timeoutMs = Math.max(namedMs, elapsedMs(now, vote.promisedUntil))
-  return { ...vote, heartbeat, timeoutMs, promisedUntil: later(now, timeoutMs) }
+  const promisedUntil = later(now, timeoutMs)
+  return { ...vote, heartbeat, timeoutMs, promisedUntil, revocableFrom: promisedUntil }
+}
+
+/** The vote after an echo that the primary's guard has sent between `since` and `now`. With `null` it may have sent none. */
+export function echoed(vote: Vote, since: Instant | null, now: Instant): Vote {
+  const { enrolledMs } = vote
+  const revocableFrom =
+    since === null ? vote.revocableFrom : (Math.max(vote.revocableFrom, since + enrolledMs) as Instant)
+  return { ...vote, timeoutMs: enrolledMs, promisedUntil: later(now, enrolledMs), revocableFrom }
 }
 
 /** Whether the other voters are enough to revoke the leader key without this one. */

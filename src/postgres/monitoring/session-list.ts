@@ -19,6 +19,7 @@ FROM (SELECT 1 AS one) AS always LEFT JOIN (SELECT pid, datid IS NULL AS is_back
     pg_catalog.left(query, ${QUERY_LENGTH_MAX}) AS query
   FROM pg_catalog.pg_stat_activity WHERE (datid IS NOT NULL OR backend_type <> 'client backend') AND pid <> pg_catalog.pg_backend_pid()
     AND coalesce(application_name, '') NOT IN ('Patroni heartbeat', 'Patroni restapi', 'Patroni wal')
+    AND coalesce(application_name, '') NOT LIKE 'Patroni guard %'
   ORDER BY is_background DESC, xact_start NULLS LAST, state_change DESC LIMIT ${2 * LISTED_MAX}) AS seen ON true`
 
 export function readSessions(rows: readonly SqlRow[]): SessionList {

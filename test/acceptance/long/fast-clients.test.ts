@@ -36,7 +36,7 @@ before(async () => {
     // The ttl is so long that a test would time out if its failover waited for the DCS lease to expire.
     timing: { ttl: 120, loopWait: 2, retryTimeout: 20 },
     purpose: 'clients',
-    dcs: { synchronous_mode: true, fast_failover: true },
+    dcs: { synchronous_mode: true, fast_failover: true, fast_failover_agent_grace: 10 },
     storeHosts: [hostOf('etcd1')],
     placeOf: (name) => ({ host: hostOf(name) }),
   })

@@ -105,6 +105,17 @@ async function split(stage: Stage, kept: number): Promise<void> {
 
 const ofFive = (play: Incident['play']): Incident => ({ ...slow(play), members: FIVE })
 
+/** The primary's agent stalls for good, with the longest grace. */
+const withoutAgent = (play: Incident['play']): Incident => ({
+  config: { ...SLOW, fast_failover_agent_grace: 30 },
+  async play(stage) {
+    await stage.run(10_000)
+    stage.leader.agent?.process.freeze()
+    await play(stage)
+    await stage.run(WATCH_MS)
+  },
+})
+
 /** The incidents in which one rule of the protocol alone prevents a split-brain (mutants.test.ts). */
 export const INCIDENTS = {
   isolated: slow(async (stage) => void isolate(stage.world, stage.leader.name)),
@@ -186,6 +197,10 @@ export const INCIDENTS = {
       await stage.run(5000)
     },
   },
+  agentStalls: withoutAgent(async () => {}),
+  votersCannotLook: withoutAgent(async (stage) => {
+    for (const { server } of stage.standbys) server.hidesActivity = true
+  }),
   minority: ofFive((stage) => split(stage, 1)),
   majority: ofFive((stage) => split(stage, 2)),
 } as const satisfies Record<string, Incident>

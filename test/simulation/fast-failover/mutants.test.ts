@@ -109,6 +109,16 @@ const MUTANTS: readonly (readonly [string, keyof typeof Incidents.INCIDENTS, Edi
     'disarmedUnseen',
     ['src/dcs/tree/leader-key.js', ', asRead(LEADER, version)', ''],
   ],
+  [
+    "a voter ignores the statements of the primary's guard",
+    'agentStalls',
+    [`${HERE}/echo-watch.js`, 'look.mark !== this.#mark', 'false'],
+  ],
+  [
+    "a voter that cannot see the guard's session takes it for idle",
+    'votersCannotLook',
+    [`${HERE}/echo-watch.js`, 'this.#seenAt < leaseOverAt', 'this.#triedAt < leaseOverAt'],
+  ],
 ]
 
 /** These edits remove the extra checks in which members probe each other's servers, because the protocol has to be safe without them. */

@@ -116,6 +116,11 @@ export const FAILURES: Failures<Ports> = {
     unbind: { ...throws(GUARD_START_MS), isKnown: ({ peerGuard }) => !peerGuard.hasExpired() },
     kill: throws(GUARD_START_MS),
   },
+  echoes: {
+    open: gives(reason, 15_000),
+    look: gives({ kind: 'unknown' }, STATEMENT_MS),
+    terminate: gives(undefined, STATEMENT_MS),
+  },
   timeGuard: gives(reason, GUARD_START_MS),
   sql: {
     observe: OBSERVATION,

@@ -28,6 +28,8 @@ export class PgServer {
   replayDelayMs = 0
   /** Fault: no packet of another host reaches the port of PostgreSQL. The agents still reach each other. */
   portBlocked = false
+  /** `track_activities` is off. */
+  hidesActivity = false
   /** The clients run on the server's own host, so `portBlocked` does not affect them. */
   hasLocalClients = false
   /** Fault: every connection slot is taken, the agent's too. Open sessions go on. */

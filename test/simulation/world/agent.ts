@@ -24,6 +24,7 @@ import { Process } from '../engine/process.ts'
 import { siteOf } from '../faults/sites.ts'
 import { type SimPostgres, simPostgres } from '../pg/adapter.ts'
 import { createSimDcs } from '../store/dcs.ts'
+import { simEchoes } from './echoes.ts'
 import { NO_FENCE, SimFence } from './guard.ts'
 import { apiUrlOf, connUrlOf, type Host } from './host.ts'
 import { MINIMUM_TIMING } from './options.ts'
@@ -125,6 +126,7 @@ export class Agent {
     const leasePorts: PeerLeasePorts = {
       lock: this.dcs,
       guard: startingSlowly(host.peerGuard, clock),
+      echoes: simEchoes(local, host, () => `${incarnation}/${++tickets}`),
       timeGuard: async () => host.peerGuard.takesMs,
       send: peers.sendPeerLease,
       newTicket: () => `${incarnation}/${++tickets}`,

@@ -1,4 +1,4 @@
-import type { LeaseTerms } from '../../../src/cluster/keys/peer-lease.ts'
+import { type LeaseTerms, leaseQuorums } from '../../../src/cluster/keys/peer-lease.ts'
 import { type Instant, LONG_AGO } from '../../../src/cluster/time.ts'
 import type { Clock } from '../../../src/ports/clock.ts'
 import type { PeerGuard } from '../../../src/ports/peer-lease.ts'
@@ -20,6 +20,9 @@ export class SimPeerGuard implements PeerGuard {
   #killAfterMs = 0
   #timer: Timer | null = null
   #isSuspended = false
+  #voterLeases: Instant[] = []
+  /** Counts the calls of `bind`. */
+  binding = 0
   suspensions = 0
   /** The time to suspend PostgreSQL that the agent measures for this guard, or the error of that measurement. The model itself suspends at once. */
   takesMs: number | string = 2
@@ -42,6 +45,8 @@ export class SimPeerGuard implements PeerGuard {
   async bind(until: Instant, killAfterMs: number, terms: LeaseTerms): Promise<string | null> {
     this.terms = terms
     this.#bound = this.#host.server.postmaster
+    this.binding++
+    this.#voterLeases = terms.voters.map(() => LONG_AGO)
     this.#killAfterMs = killAfterMs
     this.#until = LONG_AGO
     this.extend(until)
@@ -58,6 +63,12 @@ export class SimPeerGuard implements PeerGuard {
       this.suspensions++
       this.#after(this.#killAfterMs, () => this.#killServer())
     })
+  }
+
+  noteVoterLease(voter: number, until: Instant): void {
+    this.#voterLeases[voter] = until
+    const { acknowledgements } = leaseQuorums(this.#voterLeases.length)
+    this.extend(this.#voterLeases.toSorted((a, b) => b - a)[acknowledgements - 1] ?? LONG_AGO)
   }
 
   isWatching(): boolean {

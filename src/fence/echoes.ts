@@ -1,0 +1,89 @@
+import { spawn } from 'node:child_process'
+import { readSync, writeSync } from 'node:fs'
+import type { Readable, Writable } from 'node:stream'
+import { type EchoSession, VOTERS_MAX } from '../cluster/keys/peer-lease.ts'
+import type { Echo, EchoTerms } from '../ports/peer-lease.ts'
+import { raiseAutogroup } from '../system/priority.ts'
+
+/** The layout of the words in the file of the peer lease, as in fence/guard.c. Earlier releases leave these bytes at 0. */
+const NEEDED_AT = 120
+const [ECHO_FROM, GRANTED_UNTIL, ECHOED_UNTIL] = [0, 1, 2]
+const wordAt = (voter: number, word: number): number => 128 + 24 * voter + 8 * word
+
+/** A client that has logged in to a voter's PostgreSQL, and answers each line with one line. */
+export interface EchoClient {
+  readonly session: EchoSession
+  readonly statements: Writable
+  readonly answers: Readable
+  kill(): void
+}
+
+export interface EchoFile {
+  readonly fd: number
+  /** The offset from the agent's clock to the guard's. */
+  readonly offsetMs: number
+  /** How many voters it takes to renew the lease. */
+  readonly needed: number
+}
+
+/** Hands the client to a new process of the guard. Close the result before the file. */
+export function startEcho(
+  program: string,
+  { fd, offsetMs, needed }: EchoFile,
+  client: EchoClient,
+  terms: EchoTerms,
+): Echo {
+  const { voter, intervalMs, leaseMs, graceMs } = terms
+  const { session, statements, answers } = client
+  // The permission of this voter's last session must not pass to the new one.
+  writeWords(fd, wordAt(voter, ECHO_FROM), [0])
+  writeWords(fd, NEEDED_AT, [needed])
+  const args = ['--echo', session.pid, voter, intervalMs, leaseMs, graceMs].map(String)
+  const child = spawn(program, args, { detached: true, stdio: [answers, statements, 'ignore', fd], env: {}, cwd: '/' })
+  let isClosed = false
+  const close = (): void => {
+    isClosed = true
+    child.kill('SIGKILL')
+    client.kill()
+  }
+  child.on('error', close).on('exit', close).unref()
+  raiseAutogroup(child.pid)
+  answers.destroy()
+  statements.destroy()
+  return {
+    session,
+    close,
+    permit(from, leaseEnd) {
+      try {
+        if (!isClosed) writeWords(fd, wordAt(voter, ECHO_FROM), [from + offsetMs, leaseEnd + offsetMs])
+      } catch {
+        // The renewal of the lease writes to the same file, and logs the error.
+        close()
+      }
+    },
+  }
+}
+
+/** The moment on the guard's clock until which enough voters give a lease, with their echoes. It is 0 without echoes. */
+export function echoedUntil(fd: number): number {
+  const bytes = Buffer.alloc(wordAt(VOTERS_MAX, 0))
+  readSync(fd, bytes, 0, bytes.length, 0)
+  const word = (at: number): number => (bytes.readUInt16LE(at + 6) === checkAt(bytes, at) ? bytes.readUIntLE(at, 6) : 0)
+  const leases = Array.from({ length: VOTERS_MAX }, (_, i) =>
+    Math.max(word(wordAt(i, GRANTED_UNTIL)), word(wordAt(i, ECHOED_UNTIL))),
+  )
+  return leases.sort((a, b) => b - a)[word(NEEDED_AT) - 1] ?? 0
+}
+
+function writeWords(fd: number, at: number, values: readonly number[]): void {
+  const bytes = Buffer.alloc(8 * values.length)
+  for (const [i, value] of values.entries()) {
+    bytes.writeUIntLE(Math.floor(value), 8 * i, 6)
+    bytes.writeUInt16LE(checkAt(bytes, 8 * i), 8 * i + 6)
+  }
+  writeSync(fd, bytes, 0, bytes.length, at)
+}
+
+function checkAt(bytes: Buffer, at: number): number {
+  return bytes.readUInt16LE(at) ^ bytes.readUInt16LE(at + 2) ^ bytes.readUInt16LE(at + 4)
+}

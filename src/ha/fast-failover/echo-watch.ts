@@ -1,0 +1,108 @@
+/**
+ * A voter's part of `fast_failover_agent_grace`: it treats a statement of the primary's guard on its own PostgreSQL as a heartbeat.
+ *
+ * Invariant: the lease from this voter ends before its promise does, unless the session has changed since the last look. The guard counts an
+ * answer only while that lease runs. So a look that begins after the lease and finds no change proves that no echo will ever count again.
+ * Marks are only compared for equality, so a step of the wall clock does not matter.
+ */
+import type { EchoSession } from '../../cluster/keys/peer-lease.ts'
+import { elapsedMs, type Instant, LONG_AGO, later } from '../../cluster/time.ts'
+import type { PeerLeaseContext } from './context.ts'
+import { echoesEndMs, GUARD_SHARE } from './timing.ts'
+import type { Vote } from './vote.ts'
+
+/** While heartbeats arrive, a look only shows that the session exists and that PostgreSQL answers. */
+const AT_REST_MS = 5000
+/** Without heartbeats the voter looks four times per timeout, because a change prolongs the promise from the moment at which it is seen. */
+const LOOKS_PER_TIMEOUT = 4
+
+type Scope = Pick<PeerLeaseContext, 'clock' | 'signal' | 'echoes' | 'log'>
+
+export interface WatchedVote {
+  /** The vote, while it is still promised. */
+  current(): Vote | null
+  /** @param since the guard has sent an echo after this moment; `null`: it may have sent none */
+  prolong(since: Instant | null): void
+}
+
+export class EchoWatch {
+  readonly session: EchoSession
+  readonly #c: Scope
+  readonly #vote: WatchedVote
+  #mark: string | null = null
+  #state: 'seen' | 'gone' | 'unknown' = 'unknown'
+  /** When the last look began, and the last one that saw the session. */
+  #triedAt: Instant = LONG_AGO
+  #seenAt: Instant = LONG_AGO
+  #heardAt: Instant = LONG_AGO
+  /** From this moment on no echo holds the lease, whatever the session does. */
+  #endsAt: Instant = LONG_AGO
+  #isRunning = false
+
+  constructor(scope: Scope, session: EchoSession, vote: WatchedVote) {
+    this.#c = scope
+    this.session = session
+    this.#vote = vote
+  }
+
+  /** @returns whether the voter watches the session, which permits the guard's echoes */
+  noteHeartbeat({ enrolledMs }: Vote, graceMs: number): boolean {
+    const { clock, log } = this.#c
+    this.#heardAt = clock.now()
+    const isWatching = this.#state === 'seen'
+    if (isWatching) this.#endsAt = later(this.#heardAt, echoesEndMs(enrolledMs, graceMs))
+    if (!this.#isRunning) this.#run().catch((error: unknown) => log.error('Unexpected exception', error))
+    return isWatching
+  }
+
+  /** Whether an echo that this voter has not seen may hold the lease beyond the promise. */
+  mayHoldLease(vote: Vote): boolean {
+    return this.#c.clock.now() < this.#endsAt && this.#seenAt < leaseOverAt(vote)
+  }
+
+  /** Notes that the session takes no more echoes. It may have answered one just now. */
+  close(): void {
+    if (this.#c.clock.now() < this.#endsAt) this.#vote.prolong(null)
+    this.#state = 'gone'
+    this.#endsAt = LONG_AGO
+  }
+
+  async #run(): Promise<void> {
+    const { clock, signal } = this.#c
+    this.#isRunning = true
+    for (
+      let vote = this.#vote.current();
+      vote && this.#state !== 'gone' && !signal.aborted;
+      vote = this.#vote.current()
+    ) {
+      if (clock.now() >= leaseOverAt(vote) && !this.mayHoldLease(vote)) break
+      const waitMs = Math.ceil(elapsedMs(clock.now(), this.#nextLookAt(vote)))
+      await (waitMs > 0 ? clock.sleep(waitMs, signal) : this.#look())
+    }
+    this.#isRunning = false
+  }
+
+  #nextLookAt(vote: Vote): Instant {
+    const silentSince = this.#state === 'seen' ? Math.max(this.#heardAt, this.#triedAt) : this.#triedAt
+    const lastAt = this.#triedAt < leaseOverAt(vote) ? leaseOverAt(vote) : Number.POSITIVE_INFINITY
+    return Math.min(silentSince + vote.timeoutMs / LOOKS_PER_TIMEOUT, this.#triedAt + AT_REST_MS, lastAt) as Instant
+  }
+
+  async #look(): Promise<void> {
+    const { clock, signal, echoes } = this.#c
+    this.#triedAt = clock.now()
+    const look = await echoes.look(this.session, signal)
+    if (this.#state === 'gone') return
+    this.#state = look.kind
+    if (look.kind === 'gone') this.close()
+    if (look.kind !== 'seen') return
+    if (look.mark !== this.#mark && clock.now() < this.#endsAt) this.#vote.prolong(this.#seenAt)
+    this.#mark = look.mark
+    this.#seenAt = this.#triedAt
+  }
+}
+
+/** The guard's own clock has passed the end of the lease by then. The rest of the promise is its time to act. */
+function leaseOverAt({ promisedUntil, timeoutMs }: Vote): Instant {
+  return later(promisedUntil, -timeoutMs / GUARD_SHARE)
+}

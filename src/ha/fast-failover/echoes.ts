@@ -1,0 +1,107 @@
+/**
+ * The primary's part of `fast_failover_agent_grace`: it keeps a session for its guard on each voter's PostgreSQL.
+ *
+ * Invariant: the guard may use a session only after a heartbeat whose answer says that the voter watches that session, and it has stopped using
+ * the session before a heartbeat names another one, or none. So whatever fails here, the lease is what the heartbeats alone give.
+ */
+import type { Member } from '../../cluster/keys/member.ts'
+import type { Heartbeat, PeerLeaseAnswer } from '../../cluster/keys/peer-lease.ts'
+import { elapsedMs, type Instant, LONG_AGO, later } from '../../cluster/time.ts'
+import type { Echo } from '../../ports/peer-lease.ts'
+import type { SentHeartbeat } from './acknowledgements.ts'
+import type { PeerLeaseContext } from './context.ts'
+import { firstEchoMs, peerTiming } from './timing.ts'
+
+/** A session that the voter has not watched for this long is lost, or is of no use. */
+const UNWATCHED_MS = 3000
+const RETRY_MS = 1000
+/** A refused login must neither flood a log nor lock an account. */
+const RETRY_MAX_MS = 600_000
+const UNWATCHED =
+  "its agent does not see the guard's session, which needs release 5.5, track_activities, and no pooler at connect_address"
+
+type Scope = Pick<PeerLeaseContext, 'clock' | 'memory' | 'echoes'>
+
+/** The guard's session on one voter, for one epoch. */
+export class VoterEcho {
+  readonly #c: Scope
+  readonly #voter: number
+  readonly #enrolledMs: number
+  #echo: Echo | null = null
+  #graceMs = 0
+  #isOpening = false
+  #retryAt: Instant = LONG_AGO
+  #pauseMs = RETRY_MS
+  #answeredSentAt: Instant = LONG_AGO
+  #unwatchedSince: Instant | null = null
+  #failure: string | null = null
+
+  constructor(scope: Scope, voter: number, enrolledMs: number) {
+    this.#c = scope
+    this.#voter = voter
+    this.#enrolledMs = enrolledMs
+  }
+
+  /** Why there is no watched session. One failure is not reported, because each restart of the voter's PostgreSQL causes it. */
+  get failure(): string | null {
+    return this.#pauseMs > 2 * RETRY_MS ? this.#failure : null
+  }
+
+  /** What the next heartbeat tells the voter. */
+  get announcement(): Heartbeat['echo'] {
+    return this.#echo ? { ...this.#echo.session, grace_ms: this.#graceMs } : undefined
+  }
+
+  /** Opens, replaces or closes the session, as the setting and the voter's state require. */
+  async tend(member: Member | undefined): Promise<void> {
+    const { clock, memory, echoes } = this.#c
+    const graceMs = memory.settings.agentGraceMs
+    if (this.#isOpening) return
+    if (graceMs !== this.#graceMs) {
+      this.#close()
+      this.#graceMs = graceMs
+      this.#forgetFailures()
+    }
+    if (graceMs === 0 || this.#echo || member?.data.state !== 'running' || clock.now() < this.#retryAt) return
+    const { intervalMs, leaseMs } = peerTiming(this.#enrolledMs)
+    this.#isOpening = true
+    const opened = await echoes.open(member, { voter: this.#voter, intervalMs, leaseMs, graceMs })
+    this.#isOpening = false
+    if (typeof opened === 'string') this.#fail(opened)
+    else this.#echo = opened
+  }
+
+  /** @param announced the `announcement` in the heartbeat that was answered */
+  noteAnswer(announced: Heartbeat['echo'], { sentAt, timeoutMs }: SentHeartbeat, answer: PeerLeaseAnswer): void {
+    const echo = this.#echo
+    if (!echo || echo.session.name !== announced?.name) return
+    if (answer.kind !== 'granted' || sentAt < this.#answeredSentAt) return
+    this.#answeredSentAt = sentAt
+    if (answer.watchesEcho) {
+      echo.permit(later(sentAt, firstEchoMs(timeoutMs)), later(sentAt, peerTiming(timeoutMs).leaseMs))
+      this.#unwatchedSince = null
+      this.#forgetFailures()
+      return
+    }
+    this.#unwatchedSince ??= sentAt
+    if (elapsedMs(this.#unwatchedSince, sentAt) >= UNWATCHED_MS) this.#fail(UNWATCHED)
+  }
+
+  #fail(reason: string): void {
+    this.#close()
+    this.#failure = reason
+    this.#retryAt = later(this.#c.clock.now(), this.#pauseMs)
+    this.#pauseMs = Math.min(2 * this.#pauseMs, RETRY_MAX_MS)
+  }
+
+  #forgetFailures(): void {
+    this.#retryAt = LONG_AGO
+    this.#pauseMs = RETRY_MS
+  }
+
+  #close(): void {
+    this.#echo?.close()
+    this.#echo = null
+    this.#unwatchedSince = null
+  }
+}

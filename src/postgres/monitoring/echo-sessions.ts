@@ -1,0 +1,101 @@
+// The PostgreSQL side of the lease guard's echoes (docs/development/peer-lease.md). The guard has no TLS and no SCRAM, so it speaks through psql.
+import { spawn } from 'node:child_process'
+import { randomUUID } from 'node:crypto'
+import { childEnvironment, UNTRANSLATED } from '../../cluster/connections/child-environment.ts'
+import type { Member } from '../../cluster/keys/member.ts'
+import type { EchoSession } from '../../cluster/keys/peer-lease.ts'
+import { inOneLine } from '../../cluster/text/values.ts'
+import type { EchoClient } from '../../fence/echoes.ts'
+import { inTime } from '../../ports/clock.ts'
+import type { EchoLook } from '../../ports/peer-lease.ts'
+import { raiseAutogroup } from '../../system/priority.ts'
+import { printConninfo } from '../connection/conninfo.ts'
+import { rewindUser, toolSession, upstreamKeywords } from '../connection/credentials.ts'
+import type { SqlSessions } from '../connection/sql-sessions.ts'
+import type { Context } from '../context.ts'
+import { errorCode, errorText } from '../files.ts'
+
+const LOGIN_MS = 15_000
+const REASON_MAX = 240
+/** The session is idle at rest. Keepalives hold it open through firewalls, and end both of its sides after a lost host. */
+const CLIENT_KEEPALIVES = 'keepalives_idle=20 keepalives_interval=5'
+const SERVER_KEEPALIVES = '-c tcp_keepalives_idle=20 -c tcp_keepalives_interval=5'
+
+/** The mark is NULL without `track_activities`, and if a pooler has given the backend to another client. */
+const LOOK = `SELECT CASE WHEN application_name = $2 THEN extract(epoch FROM state_change)::text END AS mark
+  FROM pg_catalog.pg_stat_get_activity($1)`
+const TERMINATE = `SELECT pg_catalog.pg_terminate_backend(pid) FROM pg_catalog.pg_stat_get_activity($1) WHERE application_name = $2`
+
+export class GuardSessions {
+  readonly #context: Context
+  readonly #sql: Pick<SqlSessions, 'query' | 'serverVersion'>
+
+  constructor(context: Context, sql: Pick<SqlSessions, 'query' | 'serverVersion'>) {
+    this.#context = context
+    this.#sql = sql
+  }
+
+  /** Logs in as the rewind user, whom every member must admit already. A replication login would take a WAL sender. */
+  async logIn(member: Member): Promise<EchoClient | string> {
+    const config = this.#context.config()
+    const keywords = upstreamKeywords({ kind: 'member', member }, rewindUser(config), config)
+    if (!keywords) return 'it has no address for PostgreSQL'
+    const { password: _password, sslpassword: _sslpassword, ...shown } = keywords
+    const version = this.#sql.serverVersion
+    const name = `Patroni guard ${randomUUID()}`
+    const conninfo = `${printConninfo({ ...shown, application_name: name }, version)} ${CLIENT_KEEPALIVES}`
+    const options = `${toolSession(config, keywords, version).PGOPTIONS} ${SERVER_KEEPALIVES}`
+    return this.#context.passwordFile
+      .lend(keywords, (secrets) => this.#startPsql(name, conninfo, { ...UNTRANSLATED, ...secrets, PGOPTIONS: options }))
+      .catch(errorText)
+  }
+
+  async look({ pid, name }: EchoSession, signal: AbortSignal): Promise<EchoLook> {
+    if (hasEnded(pid)) return { kind: 'gone' }
+    const outcome = await this.#sql.query(LOOK, [pid, name], signal)
+    if (outcome.kind !== 'rows') return { kind: 'unknown' }
+    const [row] = outcome.rows
+    if (!row) return { kind: 'gone' }
+    return typeof row['mark'] === 'string' ? { kind: 'seen', mark: row['mark'] } : { kind: 'unknown' }
+  }
+
+  async terminate({ pid, name }: EchoSession, signal: AbortSignal): Promise<void> {
+    if (!hasEnded(pid)) await this.#sql.query(TERMINATE, [pid, name], signal)
+  }
+
+  /** This psql keeps the agent's priority, and outlives it. Without a terminal it exits at an error, and never reconnects. */
+  async #startPsql(
+    name: string,
+    conninfo: string,
+    env: Readonly<Record<string, string>>,
+  ): Promise<EchoClient | string> {
+    const { commands, clock } = this.#context
+    const args = ['-XAtqw', '-v', 'ON_ERROR_STOP=1', '-c', 'SELECT pg_catalog.pg_backend_pid()', '-f', '-', conninfo]
+    const psql = spawn(commands.path('psql'), args, { detached: true, env: childEnvironment(process.env, env) })
+    psql.unref()
+    raiseAutogroup(psql.pid)
+    let said = ''
+    const firstLine = new Promise<number | string>((resolve) => {
+      psql.on('error', (error) => resolve(errorText(error)))
+      psql.on('close', (code, signal) => resolve(said || `psql ended with ${signal ?? code}`))
+      psql.stderr.on('data', (text) => (said = `${said}${text}`.slice(0, REASON_MAX)))
+      psql.stdout.once('data', (line) =>
+        resolve(/^[1-9]\d*\n$/.test(String(line)) ? Number(line) : `psql printed ${line}`),
+      )
+    })
+    const pid = (await inTime(clock, LOGIN_MS, firstLine)) ?? `no login within ${LOGIN_MS / 1000} s`
+    const kill = (): void => void psql.kill('SIGKILL')
+    if (typeof pid === 'number') return { session: { pid, name }, statements: psql.stdin, answers: psql.stdout, kill }
+    kill()
+    return inOneLine(pid, REASON_MAX)
+  }
+}
+
+/** This also works while the server is down. */
+function hasEnded(pid: number): boolean {
+  try {
+    return !process.kill(pid, 0)
+  } catch (error) {
+    return errorCode(error) === 'ESRCH'
+  }
+}
