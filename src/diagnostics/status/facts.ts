@@ -136,7 +136,7 @@ export function hearsStore(facts: ClusterFacts, name = facts.teller): boolean {
  * Returns what keeps a member from taking the lock even if it wins the election. If DCS writes fail on one member, as when the DCS is full, they are
  * assumed to fail on all.
  */
-export function dcsObstacle(members: readonly SeenMember[], member: string): string | null {
+export function lockObstacle(members: readonly SeenMember[], member: string): string | null {
   const reporters = (code: ProblemCode): readonly string[] =>
     members.filter(({ report }) => report?.problems.some((one) => one.code === code)).map(({ name }) => name)
   if (reporters('dcs_write_fails').length > 0) return 'needs a DCS that accepts writes'
@@ -155,7 +155,9 @@ export function slotWords({ view, settings }: ClusterFacts, name: string): strin
 /** Members that could take over now. Those that would win with the present WAL positions come first. */
 export function successors({ candidates, members }: ClusterFacts): readonly string[] {
   return candidates
-    .filter(({ member, verdict }) => verdict === 'fit' && dcsObstacle(members, member) === null)
+    .filter(({ member, verdict }) => verdict === 'fit' && lockObstacle(members, member) === null)
     .sort((a, b) => Number(a.yields ?? false) - Number(b.yields ?? false))
     .map(({ member }) => member)
 }
+
+export const dcsObstacle = lockObstacle

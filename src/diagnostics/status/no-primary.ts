@@ -11,7 +11,7 @@ import { startWay } from './advice.ts'
 import { commandLine } from './command-line.ts'
 import {
   type ClusterFacts,
-  dcsObstacle,
+  lockObstacle,
   type HeardMember,
   hasNoData,
   heardMembers,
@@ -46,7 +46,7 @@ function needsPerson(facts: ClusterFacts): boolean {
   if (sharedProblem(facts, 'site_held')) return false
   if (!hearsStore(facts) || lockOwner(view) !== null || !isSystemIdentifier(view.initialize)) return false
   if (pending(view.failover)?.scheduledAt === null || candidates.some(({ verdict }) => verdict === 'fit')) return false
-  if (facts.members.some(({ name }) => dcsObstacle(facts.members, name) !== null)) return false
+  if (facts.members.some(({ name }) => lockObstacle(facts.members, name) !== null)) return false
   return verdictOf(facts).code === 'no-primary'
 }
 
