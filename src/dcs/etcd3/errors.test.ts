@@ -60,3 +60,8 @@ test('a cancel reason of a watch in the long form "rpc error: code = ... desc = 
 test('an answer without an error field is not parsed as an error', () => {
   for (const odd of [undefined, null, [], 'x', {}, { header: {} }]) assert.equal(errorFrom(odd as never), null)
 })
+
+test('a plain 404 names the setting of the JSON gateway, and a 404 of the gateway itself does not', () => {
+  assert.match(readServerError(404, '404 page not found\n').message, /page not found .*enable-grpc-gateway/)
+  assert.equal(readServerError(404, '{"error":"no such lease","code":5}').message, 'no such lease')
+})

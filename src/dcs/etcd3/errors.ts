@@ -34,6 +34,7 @@ export const TEXT = {
 } as const
 
 const PLAIN_TEXT_MAX = 200
+const NO_GATEWAY = "etcd3 needs the JSON gateway: set enable-grpc-gateway: true in etcd's configuration file"
 
 /** For these error texts the code is taken from this table, because etcd's releases and its gateway give them different codes (spec dcs.md 3.2). */
 const CODE_OF_TEXT: Readonly<Record<string, number>> = {
@@ -107,6 +108,8 @@ export function readServerError(status: number, body: string): ServerError {
   if (status === 502 || status === 503 || status === 504) {
     return { code: CODE.unavailable, message }
   }
+  // The caller has read the server's version before, so the server is etcd, and only its gateway is missing.
+  if (status === 404) return { code: CODE.unknown, message: `${message} (${NO_GATEWAY})` }
   return { code: CODE.unknown, message }
 }
 

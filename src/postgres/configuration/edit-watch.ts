@@ -1,5 +1,4 @@
 import { basename } from 'node:path'
-import type { Json } from '../../cluster/text/json.ts'
 import type { Config } from '../../config/types.ts'
 import { textColumn } from '../connection/sql.ts'
 import type { SqlSessions } from '../connection/sql-sessions.ts'
@@ -28,7 +27,7 @@ type Parts = Pick<Context, 'config' | 'log' | 'problems'> & {
 export class EditWatch {
   readonly #parts: Parts
   readonly #managed: ManagedFiles
-  readonly #firstBootstrap: Json | undefined
+  readonly #atStart: Pick<EditFacts, 'firstBootstrap' | 'firstRules'>
   /** The edited lines that the agent's writes have removed, by path. The DBA acknowledges them by deleting the `.replaced` file. */
   readonly #dropped = new Map<string, readonly FileLine[]>()
   /** The lines that the included files had at the first check. Only other lines count as edits. */
@@ -44,7 +43,8 @@ export class EditWatch {
   constructor(parts: Parts, managed: ManagedFiles) {
     this.#parts = parts
     this.#managed = managed
-    this.#firstBootstrap = valueAt(parts.config().local, ['bootstrap', 'dcs'])
+    const { bootstrap } = parts.config().local
+    this.#atStart = { firstBootstrap: valueAt(bootstrap, ['dcs']), firstRules: valueAt(bootstrap, ['pg_hba']) }
   }
 
   /**
@@ -102,7 +102,7 @@ export class EditWatch {
     if (!this.#seen || inputs.every((one, i) => one === this.#reportedFor[i])) return
     this.#reportedFor = inputs
     const dropped = [...this.#dropped.values()].flat()
-    const text = idleEditsText({ ...this.#seen, ...wanted, config, dropped, firstBootstrap: this.#firstBootstrap })
+    const text = idleEditsText({ ...this.#seen, ...wanted, config, dropped, ...this.#atStart })
     if (text !== null && text !== problems.ignoredSettings) log.warning(text)
     problems.ignoredSettings = text
   }

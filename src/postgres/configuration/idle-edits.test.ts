@@ -63,3 +63,10 @@ test("lines that were added by hand to an earlier agent's postgresql.conf are di
   assert.deepEqual(Object.fromEntries(addedSettings(`${HEADER}${edited}`)), { port: '2', work_mem: '1MB' })
   assert.equal(addedSettings(edited).size, 0, 'a file of initdb or of a package')
 })
+
+test('a change of bootstrap.pg_hba is reported, unless postgresql.pg_hba has it too', () => {
+  const of = (pg_hba: string[], section: JsonObject = {}) =>
+    text({ bootstrap: { pg_hba } }, { firstRules: ['a', 'b'] }, section)
+  for (const rules of [['a', 'b', 'c'], ['a']]) assert.match(of(rules) ?? '', /^pg_hba in bootstrap: no effect/)
+  assert.deepEqual([of(['a', 'b']), of([]), of(['a', 'b', 'c'], { pg_hba: ['c'] })], [null, null, null])
+})

@@ -24,6 +24,8 @@ export interface EditFacts {
   readonly config: Pick<Config, 'local' | 'dynamic'> & { readonly postgresql: Pick<Config['postgresql'], 'section'> }
   /** `bootstrap.dcs` of the local file when the agent started. */
   readonly firstBootstrap: Json | undefined
+  /** `bootstrap.pg_hba` of the local file when the agent started. */
+  readonly firstRules?: Json | undefined
   readonly recoveryConf: Parameters
   readonly written: Parameters
   readonly live: LiveSettings
@@ -41,7 +43,7 @@ const NAMES_MOST = 6
 
 /**
  * The report of settings that have no effect; `null`: there are none.
- * Dropped lines, new lines in included files and changes of `bootstrap.dcs` are known only from memory, so a restart of the agent ends their
+ * Dropped lines, new lines in included files and changes of `bootstrap` are known only from memory, so a restart of the agent ends their
  * report.
  */
 export function idleEditsText(facts: EditFacts): string | null {
@@ -132,8 +134,26 @@ function inConfiguration(facts: EditFacts): readonly Finding[] {
         'in bootstrap.dcs: no effect on an existing cluster. Use matriarchctl edit-config',
       ],
     ),
+    ...(hasLateRules(facts) ? [LATE_RULES] : []),
     ...chosen.map(([name]): Finding => [name, `in postgresql.recovery_conf: no effect. ${remedyFor(name)}`]),
   ]
+}
+
+const LATE_RULES: Finding = [
+  'pg_hba',
+  'in bootstrap: no effect on an existing cluster. Move the change to postgresql.pg_hba if that is set, or else to pg_hba.conf on every member',
+]
+
+/** Whether a rule was added to `bootstrap.pg_hba` or removed from it, and `postgresql.pg_hba` does not show the same change. */
+function hasLateRules({ config, firstRules }: EditFacts): boolean {
+  const listOf = (value: Json | undefined): readonly Json[] => (Array.isArray(value) ? value : [])
+  const [first, now] = [listOf(firstRules), listOf(valueAt(config.local, ['bootstrap', 'pg_hba']))]
+  const managed = listOf(config.postgresql.section['pg_hba'])
+  // A user who removes the whole list is tidying up, and expects no effect.
+  if (now.length === 0) return false
+  return [...first, ...now]
+    .filter((rule) => first.includes(rule) !== now.includes(rule))
+    .some((rule) => managed.length === 0 || managed.includes(rule) !== now.includes(rule))
 }
 
 export function valueAt(document: Json | undefined, path: readonly string[]): Json | undefined {
