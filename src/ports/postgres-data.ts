@@ -86,6 +86,8 @@ export interface Copies {
    * Looks for the WAL that this standby needs next, which shows whether it can do without a new copy. It ends in bounded time, and never rejects.
    */
   searchWal(request: WalSearchRequest, signal: AbortSignal): Promise<WalSearch>
+  /** Tries one replication login. Returns the server's refusal, or `null` if it admits the user or does not answer. */
+  loginRefusal?(source: Upstream, signal: AbortSignal): Promise<string | null>
   /** Why `make` cannot work now; `null`: no obstacle is known. The agent asks this before it gives up data for a copy. */
   obstacle(request: CopyRequest, signal: AbortSignal): Promise<string | null>
   /** Decides what becomes of the present data if they are replaced. It changes nothing, and may take as long as a base backup. */

@@ -112,8 +112,10 @@ export function otherCause(
     wal.kind === 'offered'
       ? `it does not stream although ${wal.by} has the WAL that it needs. Its PostgreSQL's log says why`
       : `it does not stream, and nothing shows that WAL is missing: ${wal.reason}`
+  // Data that could not be compared, because the leader could not be asked, give no reason for a warning that would cut the error short.
+  const isUnasked = wal.kind === 'unknown' && data === 'unproven'
   return {
-    text: mayHoldRealData(data) ? `${inOneLine(text, BEFORE_ADVICE_MAX)}. ${adviceOn(data, '')}` : text,
+    text: !isUnasked && mayHoldRealData(data) ? `${inOneLine(text, BEFORE_ADVICE_MAX)}. ${adviceOn(data, '')}` : text,
     reasons: [wal.kind === 'offered' ? 'cause_in_log' : 'wal_not_known_missing'],
   }
 }

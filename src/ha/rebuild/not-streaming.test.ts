@@ -51,3 +51,22 @@ test('a replica that does not stream while it waits for recovery_min_apply_delay
   await waitAndSearch(s)
   assert.deepEqual(s.problems.list, [])
 })
+
+test('a refused replication login is reported after seconds, is tried once, and casts no doubt on the data', async () => {
+  const s = new Scene().leader('b')
+  const refusal = 'password authentication failed for user "replicator"'
+  const rewindSource = { kind: 'unreachable', reason: refusal }
+  Object.assign(s.server, { streams: false, rewindSource, walSearch: { kind: 'unknown', reason: `b: ${refusal}` } })
+  let logins = 0
+  Object.assign(s.ha.copies, { loginRefusal: async () => (++logins > 0 ? refusal : null) })
+  const texts = new Set<string | undefined>()
+  await s.cycle()
+  for (let i = 0; i < 12; i++) {
+    s.nowMs += 4000
+    await s.cycle()
+    await s.cycle()
+    texts.add(s.problems.list[0]?.text)
+  }
+  assert.deepEqual([...texts], [`it does not stream, and nothing shows that WAL is missing: b: ${refusal}`])
+  assert.equal(logins, 1)
+})

@@ -16,7 +16,7 @@ import { type Cycle, did, holdsLock } from '../world.ts'
 import { type FactScope, getsWal, otherCause, proveData, rebuildFacts, walWanted } from './facts.ts'
 import { afterRebuild, judgeRebuild } from './verdict.ts'
 
-const NOT_STUCK = { stuck: null, found: null, claim: null, problem: null } as const
+const NOT_STUCK = { stuck: null, hasTriedLogin: false, found: null, claim: null, problem: null } as const
 export const NO_REBUILD: Rebuild = { ...NOT_STUCK, isSearching: false, otherCauseAt: null, backoff: null }
 
 /**
@@ -24,6 +24,8 @@ export const NO_REBUILD: Rebuild = { ...NOT_STUCK, isSearching: false, otherCaus
  * several attempts.
  */
 const PATIENCE = { loops: 3, leastMs: 20_000 }
+/** A refused login needs no such patience. This wait only keeps the trial out of the way of a failover. */
+const LOGIN_TRIAL_MS = 3000
 /** A search may fetch a segment from the archive, so the pause between searches grows, up to this limit, while the standby stays stuck. */
 const SEARCH_PAUSE_MAX_MS = 300_000
 /** The time until the next cycle, which checks whether the DCS shows this member's claim to rebuild next. */
@@ -59,7 +61,9 @@ async function watch(c: RebuildScope): Promise<CycleResult | null> {
     change(memory, { ...NOT_STUCK, ...(hasHelped ? { backoff: null } : {}) })
     return null
   }
-  searchIfDue(c, wanted, noteStuck(c, wanted))
+  const stuck = noteStuck(c, wanted)
+  tryLoginIfDue(c, wanted, stuck)
+  searchIfDue(c, wanted, stuck)
   return actOnSearch(c, wanted)
 }
 
@@ -69,8 +73,28 @@ function noteStuck({ memory, clock, postgres }: RebuildScope, { leader, end }: W
   const since = isStarting(postgres.state) ? postgres.stateSince : clock.now()
   const stuck = { leader: upstreamName(leader), end, since }
   // This member's claim to rebuild next is withdrawn if no rebuild has followed, because it would keep the other members waiting.
-  change(memory, { stuck, found: null, problem: null, ...(memory.rebuild.found ? { claim: null } : {}) })
+  change(memory, {
+    stuck,
+    hasTriedLogin: false,
+    found: null,
+    problem: null,
+    ...(memory.rebuild.found ? { claim: null } : {}),
+  })
   return stuck
+}
+
+/** Commits may be waiting for this standby, so a refused login is reported long before the first search would find it. */
+function tryLoginIfDue(c: RebuildScope, { leader, upstream, end }: WalSearchRequest, stuck: Stuck): void {
+  const { memory } = c
+  if (end === null || memory.rebuild.hasTriedLogin || elapsedMs(stuck.since, c.clock.now()) < LOGIN_TRIAL_MS) return
+  change(memory, { hasTriedLogin: true })
+  const source = upstream ?? leader
+  void c.copies.loginRefusal?.(source, c.signal).then((refusal) => {
+    if (refusal === null || memory.rebuild.stuck !== stuck || memory.rebuild.found) return
+    const wal = { kind: 'unknown', reason: `${upstreamName(source)}: ${refusal}` } as const
+    change(memory, { found: { wal, at: stuck.since, data: null } })
+    c.wake()
+  })
 }
 
 /** The search for the missing WAL runs beside the cycle, because an archive may hang and this member has to vote meanwhile. */

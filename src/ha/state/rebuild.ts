@@ -20,6 +20,8 @@ export type Proof = DataVerdict | 'inconsistent' | 'superseded'
 export interface Rebuild {
   /** `null`: the standby gets WAL, or needs none. */
   readonly stuck: Stuck | null
+  /** The standby has tried a replication login since it got stuck. */
+  readonly hasTriedLogin: boolean
   /** A search for the missing WAL runs beside the cycle. */
   readonly isSearching: boolean
   /** The result of the last search since the standby got stuck. `data` is `null` until the data are compared with the leader's. */

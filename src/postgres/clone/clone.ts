@@ -29,6 +29,7 @@ import type { LocalDataDirectory } from '../data-directory.ts'
 import { errorText, exists, inspectDataDirectory } from '../files.ts'
 import { underMarker } from '../marked-data.ts'
 import type { WatchedServer } from '../processes/watched-server.ts'
+import { UpstreamQuestions } from '../rewind/source.ts'
 import { commandWords } from '../tools/shell-words.ts'
 import { toolArguments } from '../tools/tool-options.ts'
 import { binaryVersion, majorOf } from '../version.ts'
@@ -125,6 +126,10 @@ export class ReplicaCopies implements Copies {
 
   searchWal(request: WalSearchRequest, signal: AbortSignal): Promise<WalSearch> {
     return searchWal(this.#parts, request, signal)
+  }
+
+  loginRefusal(source: Upstream, signal: AbortSignal): Promise<string | null> {
+    return new UpstreamQuestions(this.#parts).refusalOf(source, 'replication', signal)
   }
 
   fateOfOldData(request: ReplacementRequest, signal: AbortSignal): Promise<OldDataFate> {

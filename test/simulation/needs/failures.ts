@@ -170,6 +170,7 @@ export const FAILURES: Failures<Ports> = {
   bootstrap: { create: gives(false, 'signal'), finish: gives(false, 'signal'), abandon: throws('file') },
   copies: {
     searchWal: gives({ kind: 'unknown', reason }, OTHER_SERVER_MS),
+    loginRefusal: gives(reason, OTHER_SERVER_MS),
     obstacle: gives(reason, OTHER_SERVER_MS),
     fateOfOldData: gives({ kind: 'refused', reason }, 'signal'),
     setOldDataAside: throws('file'),
