@@ -392,3 +392,11 @@ test('a member with half-rewound data that cannot be moved aside announces no WA
   for (let i = 0; i < 2; i++) await s.cycle()
   assert.equal(s.ha.memory.start.walOnDisk, null)
 })
+
+test('the report of a failed start ends when the rewind begins', async () => {
+  const s = diverged()
+  s.problems.report('cannot_start', 'PostgreSQL ends while it starts')
+  await s.cycle()
+  assert.ok(s.did('rewind'))
+  assert.deepEqual(s.problems.list, [])
+})

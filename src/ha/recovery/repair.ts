@@ -135,6 +135,8 @@ function beginAction(c: RepairScope, pass: Pass, source: Upstream, first: Need):
   const action = isRewind ? longAction('pg_rewind', upstreamName(source)) : longAction('reinitialize')
   const begun = isRewind ? result('rewind', upstreamName(source)) : result('action-in-progress', action.text)
   if (isRewind) noteLoss(c, 'pg_rewind')
+  // A failed start of the diverged data says nothing about the rewound ones.
+  if (isRewind && first.step !== 'wait' && !pass.files?.isHalfRewound) c.problems.report('cannot_start', null)
   return beginOrBusy(c, action, begun, async (signal) => {
     for (let need = first; isActionStep(need.step) && !signal.aborted; need = takeNext(c, pass)) {
       const outcome = await IN_ACTION[need.step](c, source, need.because, signal)

@@ -152,6 +152,7 @@ export class Replacement {
     })
     dataDirectory.forgetSystemIdentifier()
     server.becomes('uninitialized')
+    problems.report('cannot_start', null)
     await note().remove()
     if (kind === 'replaced') log.info(`The old data are in ${moved} until the new copy streams`)
     else log.warning(`The old data may be the only copy of some commits: they stay in ${moved} until you delete them`)
@@ -170,10 +171,10 @@ export class Replacement {
     if (this.#waitsSince === null || !seen || seen.at <= this.#waitsSince) return
     if (!seen.inRecovery) return this.reportOldData()
     if (streams && (seen.walReceiver?.status !== 'streaming' || seen.walReceiver.latestEndLsn === null)) return
+    problems.report('old_data_kept', null)
     if (former?.isNeeded) return
     this.#waitsSince = null
     await this.deleteOldData('The new copy streams', undefined, former?.system)
-    problems.report('old_data_kept', null)
   }
 
   /**
@@ -181,11 +182,14 @@ export class Replacement {
    * lack commits that the old data have, and no other leader is left to supply them.
    */
   async reportOldData(): Promise<void> {
-    const { dataDirectory, problems } = this.#parts
+    const { dataDirectory, problems, server } = this.#parts
     const old = (await oldDirectories(dataDirectory.path)).find(({ suffix }) => suffix.startsWith('.replaced'))
     if (!old) this.#waitsSince = null
-    const text =
-      old && `its data from before the last copy are still in ${old.path}. Delete them if the primary lacks no rows`
+    const advice =
+      server.role === 'uninitialized'
+        ? 'Keep them: the agent deletes them when they are no longer needed'
+        : 'Delete them if the primary lacks no rows'
+    const text = old && `its data from before the last copy are still in ${old.path}. ${advice}`
     problems.report('old_data_kept', text ?? null)
   }
 }

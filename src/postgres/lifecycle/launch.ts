@@ -2,7 +2,8 @@
  * One start of PostgreSQL, from its request until the server accepts connections or exits. It owns its postmaster and its one callback,
  * so a start that fails or is abandoned passes nothing on to the next server.
  */
-import type { Instant } from '../../cluster/time.ts'
+import type { Reasoned } from '../../cluster/reports/member-problem.ts'
+import { elapsedMs, type Instant, LONG_AGO } from '../../cluster/time.ts'
 import type { CallbackName, Callbacks } from '../../ports/postgres.ts'
 import type { SqlSessions } from '../connection/sql-sessions.ts'
 import type { Context } from '../context.ts'
@@ -18,6 +19,15 @@ interface LaunchParts extends Pick<Context, 'clock' | 'log' | 'problems'> {
 
 /** This text is reported if the agent has not read PostgreSQL's reason. */
 const ENDED_AT_START = `PostgreSQL ends while it starts. Its last FATAL line says why: in the output of the agent (${'KUBERNETES_SERVICE_HOST' in process.env ? 'kubectl logs' : 'journalctl'}), or in log_directory`
+
+/** A standby opens as soon as it is consistent, and may then meet the WAL record that has ended it before. Within this time, that is a failed start. */
+const PROBATION_MS = 10_000
+
+function failureText(fatal: string | null): Reasoned {
+  return fatal
+    ? { text: `PostgreSQL does not start: ${fatal}`, reasons: [] }
+    : { text: ENDED_AT_START, reasons: ['cause_in_log'] }
+}
 
 export class Launch {
   /** The caller's time limit counts from here. */
@@ -38,6 +48,9 @@ export class Launch {
   #postmaster: Postmaster | null = null
   #callback: CallbackName | null
   #isOver = false
+  #standbyOpenedAt: Instant = LONG_AGO
+  /** The failure of the previous start, whose report ended when this server opened. */
+  #earlier: Reasoned | null = null
 
   constructor(parts: LaunchParts, callback: CallbackName | null) {
     this.#parts = parts
@@ -72,21 +85,33 @@ export class Launch {
 
   /** @param fatal PostgreSQL's reason for a failure */
   end(state: 'running' | 'start failed', fatal: string | null = null): void {
-    const { server, problems, files, sql, log } = this.#parts
+    const { server, problems, files, sql, log, clock } = this.#parts
     this.#isOver = true
-    this.log?.close()
+    const isOpenStandby = state === 'running' && (server.role === 'replica' || server.role === 'standby_leader')
+    if (isOpenStandby) this.#standbyOpenedAt = clock.now()
+    if (isOpenStandby && this.log) void clock.sleep(PROBATION_MS, server.life).then(() => this.log?.close())
+    else this.log?.close()
     server.enters(state)
     this.copying = files
       .backupConfiguration()
       .catch((error: unknown) => log.error('The configuration files cannot be backed up', error))
     if (state === 'running') {
+      const earlier = problems.list.find(({ code }) => code === 'cannot_start')
+      this.#earlier = earlier ? { text: earlier.text, reasons: earlier.reasons ?? [] } : null
       for (const code of ['cannot_start', 'cannot_copy'] as const) problems.report(code, null)
       this.announce()
       sql.opened()
-    } else
-      problems.report(
-        'cannot_start',
-        fatal ? `PostgreSQL does not start: ${fatal}` : { text: ENDED_AT_START, reasons: ['cause_in_log'] },
-      )
+    } else problems.report('cannot_start', failureText(fatal))
+  }
+
+  /** Called when the postmaster has exited with an error, which it does neither after a stop nor after a kill. */
+  async noteErrorExit(): Promise<void> {
+    const { server, problems, clock } = this.#parts
+    if (elapsedMs(this.#standbyOpenedAt, clock.now()) > PROBATION_MS || server.state !== 'running') return
+    // The failure is reported before the log is read, because the next start may begin at once, and captures its output only after a failure.
+    problems.report('cannot_start', this.#earlier ?? failureText(null))
+    const fatal = await this.log?.failure(clock, server.life).catch(() => null)
+    if (fatal && problems.list.some(({ code }) => code === 'cannot_start'))
+      problems.report('cannot_start', failureText(fatal))
   }
 }

@@ -81,10 +81,15 @@ export class StartLog {
   }
 }
 
+/** The files that the logging collector writes, or last wrote. PostgreSQL lists the plain one first. */
+export async function collectorFiles(dataDir: string): Promise<readonly string[]> {
+  const listed = (await readText(join(dataDir, 'current_logfiles'))) ?? ''
+  return Array.from(listed.matchAll(/^\w+ (.+)$/gm), ([, name = '']) => resolve(dataDir, name))
+}
+
 async function logFileSizes(dataDir: string): Promise<ReadonlyMap<string, number>> {
   const sizes = new Map<string, number>()
-  for (const [, name = ''] of ((await readText(join(dataDir, 'current_logfiles'))) ?? '').matchAll(/^\w+ (.+)$/gm)) {
-    const path = resolve(dataDir, name)
+  for (const path of await collectorFiles(dataDir)) {
     const found = await stat(path).catch(() => null)
     if (found?.isFile()) sizes.set(path, found.size)
   }

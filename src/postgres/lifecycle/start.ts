@@ -204,6 +204,9 @@ async function launchServer(
     spawnDetached(commands.path('postgres'), argv, serverEnvironment(process.env, env), stderr, dataDir)
   const child = await (launch.log ? launch.log.attach(start) : start('inherit'))
   if (typeof child === 'string') return child
+  child.once('exit', (code) => {
+    if (code === 1) void launch.noteErrorExit()
+  })
   launch.runsAs(server.adopt(child))
   log.info(`postmaster pid=${child.pid}`)
   if (launch.cancelled) signalProcess(child.pid as number, 'SIGQUIT')
