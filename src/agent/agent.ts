@@ -283,6 +283,7 @@ export class Agent {
       routing: this.#routing,
       insight: {
         ...createInsight(this.#ha, {
+          dataDir: () => settings.config.postgresql.dataDir,
           disks: this.#disks,
           lost: this.#lost,
           raftGroup: () => this.#parts.store.raftGroup?.() ?? null,

@@ -4,14 +4,20 @@ import type { WalHistory } from '../diagnostics/status/wal-history.ts'
 import { previewStandbys, previewSuccession } from '../ha/leadership/preview.ts'
 import type { Ha } from '../ha/world.ts'
 import { readPeerStatus } from '../peers/status.ts'
+import { aborted, withBudget } from '../ports/clock.ts'
 import type { Insight, RaftGroup } from '../ports/insight.ts'
+import { collectorFiles } from '../postgres/lifecycle/start-log.ts'
 import { processStat } from '../postgres/processes/process-table.ts'
 import type { ActivityWatch } from './activity.ts'
 import type { StoreProbe } from './store-probe.ts'
 import type { Disks } from './tasks/disks.ts'
 import type { LostMembers } from './tasks/lost-members.ts'
 
+/** A request waits this long for the name of PostgreSQL's log file. */
+const LOG_NAME_MS = 300
+
 interface InsightParts {
+  readonly dataDir: () => string
   readonly disks: Disks
   readonly lost: LostMembers
   readonly raftGroup: () => RaftGroup | null
@@ -27,12 +33,23 @@ interface InsightParts {
 /** Builds the view of the cluster that this agent gives to `status` and the dashboard. */
 export function createInsight(
   { memory, clock, recovery, sql, fastFailover }: Ha,
-  { disks, lost, raftGroup, history, work, probe, activity, ask, postmaster }: InsightParts,
+  { disks, lost, raftGroup, history, work, probe, activity, ask, postmaster, dataDir }: InsightParts,
 ): Insight {
   const view = (): ReturnType<Insight['view']> => memory.store.view ?? memory.store.lockedView
   const startedAt = clock.now()
+  let logFiles: Promise<readonly string[]> | null = null
   return {
     view,
+    async serverLog() {
+      // Requests share one read, so that a disk that hangs occupies only one thread of the pool.
+      logFiles ??= collectorFiles(dataDir())
+        .catch(() => [])
+        .finally(() => (logFiles = null))
+      const first = logFiles.then(([path]) => path ?? null)
+      return withBudget(clock, LOG_NAME_MS, new AbortController().signal, ({ signal }) =>
+        Promise.race([first, aborted(signal).then(() => null)]),
+      )
+    },
     storeHeardMsAgo: () => probe.silentForMs ?? elapsedMs(view() ? memory.store.trust.readAt : startedAt, clock.now()),
     isStoreSilent() {
       probe.noteQuestion()

@@ -1,10 +1,9 @@
 import { PROBLEMS, type ProblemCode } from '../cluster/reports/member-problem.ts'
 
-/**
- * Remedies for PostgreSQL's well-known errors at a first start or a first copy. They are needed because a member reports only the error's line,
- * without PostgreSQL's hint.
- */
-const KNOWN_ERRORS: readonly (readonly [error: RegExp, remedy: string])[] = [
+type Remedies = readonly (readonly [error: RegExp, remedy: string])[]
+
+/** Remedies for PostgreSQL's well-known errors at a start. They are needed because a member reports only the error's line, without its hint. */
+const START_ERRORS: Remedies = [
   [
     /data directory .* has (invalid permissions|wrong ownership)/,
     "Give the data directory to the agent's user, with mode 700.",
@@ -25,23 +24,61 @@ const KNOWN_ERRORS: readonly (readonly [error: RegExp, remedy: string])[] = [
   ],
   [/could not map anonymous shared memory/, 'Lower shared_buffers, or give this host more memory or huge pages.'],
   [/invalid value for parameter "lc_/, 'Install that locale on this host, or change the parameter.'],
+  [/FATAL: directory ".*" does not exist/, "Create that directory on this host, for the agent's user."],
+]
+
+const CONNECTION_ERRORS: Remedies = [
   [
-    /no pg_hba.conf entry for replication/,
+    /could not fork new process/,
+    "The server's host can start no process. Check its limits on tasks (TasksMax, ulimit -u, pids.max) and its free memory.",
+  ],
+  [
+    /no pg_hba.conf entry for replication|pg_hba.conf rejects replication/,
     'Add a replication rule for this host to postgresql.pg_hba, or else to pg_hba.conf on every member.',
   ],
   [
-    /password authentication failed/,
-    'Give postgresql.authentication on this member the password that the role has on the leader.',
+    /no pg_hba.conf entry|pg_hba.conf rejects/,
+    'Admit that user and host in postgresql.pg_hba, or else in pg_hba.conf on that server.',
+  ],
+  [
+    /password authentication failed|asks for the password|no password supplied/,
+    "Put the role's present password into postgresql.authentication on this member, and reload its agent. An expired VALID UNTIL gives the same error.",
+  ],
+  [/certificate (has )?expired/, 'Renew the certificate, and reload the member that presents it.'],
+  [
+    /self[- ]signed certificate|unable to (get (local )?issuer|verify the first)|unknown ca/i,
+    'Give both sides the CA that has signed the certificate, and reload them.',
+  ],
+  [/altnames|does not match host name/, 'Give the server a certificate for the address that is used, and reload it.'],
+  [/exceeds "?max_wal_senders/, 'End unused replication connections on that server, or raise max_wal_senders.'],
+  [
+    /ECONNREFUSED|E(HOST|NET)UNREACH|ETIMEDOUT|ENOTFOUND|EAI_AGAIN|no connection in time|Connection (refused|timed out)/,
+    'Check the address of that server, and the network and the firewall in front of it.',
   ],
 ]
+
+/** Returns the remedy for the error of a connection to PostgreSQL that the text quotes, or `null` if that error is not a well-known one. */
+export function remedyForError(text: string): string | null {
+  return CONNECTION_ERRORS.find(([error]) => error.test(text))?.[1] ?? null
+}
+
+/** Returns the remedy for the error that a problem quotes, or `null` if that error is not a well-known one. */
+export function knownRemedy(code: ProblemCode, text: string): string | null {
+  if (code === 'cannot_log_in') return remedyForError(text)
+  if (code === 'cannot_reach_leader')
+    return remedyForError(text)?.replace("role's present password", 'present replication password') ?? null
+  if (code !== 'cannot_start' && code !== 'cannot_copy') return null
+  const known = START_ERRORS.find(([error]) => error.test(text))?.[1] ?? remedyForError(text)
+  return known && `${known} The agent retries.`
+}
 
 /**
  * Returns the remedy for a problem as plain text. It is the one in docs/problems.md, unless the problem quotes a well-known error.
  * @param text the member's description of the problem
  */
 export function remedyText(code: ProblemCode, text = ''): string {
-  const known = ['cannot_start', 'cannot_copy'].includes(code) && KNOWN_ERRORS.find(([error]) => error.test(text))
-  if (known) return `${known[1]} The agent retries.`
+  const known = knownRemedy(code, text)
+  if (known) return known
   return PROBLEMS[code].remedy
     .replaceAll(/\[([^\]]*)\]\((#[^)]*)\)/g, '$1 (docs/problems.md$2)')
     .replaceAll(/\[([^\]]*)\]\(([^)]*)\)/g, '$1 (docs/$2)')

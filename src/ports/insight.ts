@@ -36,6 +36,8 @@ export interface DiskSpace {
   readonly fullInMs: number | null
   /** The WAL that is filling this disk, and what retains it. */
   readonly retained?: { readonly by: string; readonly bytes: number }
+  /** The space that is used outside the data directory. It is measured only while the disk is nearly full. */
+  readonly otherBytes?: number
 }
 
 /** A member whose key has expired, or is no longer updated. */
@@ -115,6 +117,8 @@ export interface Insight {
   isStoreSilent(): boolean
   /** Reads the DCS now, on a connection that the HA cycle does not use. Returns `null` if the DCS gives no answer in time. */
   freshView?(budget: Budget): Promise<ClusterView | null>
+  /** Returns the file that PostgreSQL's logging collector writes. It is `null` without a collector, or if the disk does not answer at once. */
+  serverLog?(): Promise<string | null>
   lostMembers(): readonly LostMember[]
   /** The state of the Raft group; `null` unless the DCS is the built-in Raft. */
   raftGroup?(): RaftGroup | null

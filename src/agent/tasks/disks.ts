@@ -10,6 +10,7 @@ import { type TaskOutcome } from '../../ports/scheduler.ts'
 import type { WalSample } from '../../postgres/wal-space/keeper.ts'
 import { readSpace } from '../../postgres/wal-space/wal-disk.ts'
 import { DiskTrend, RETAINED } from './disk-trend.ts'
+import { OtherFiles } from './other-files.ts'
 
 const MB = 2 ** 20
 const GB = 10 ** 9
@@ -27,6 +28,7 @@ export class Disks {
   readonly #problems: MemberProblems
   #found: readonly DiskSpace[] = []
   readonly #trends = { data: new DiskTrend(), wal: new DiskTrend(), raft: new DiskTrend() }
+  readonly #otherFiles = new OtherFiles()
   #retained: { readonly by: string; readonly trend: DiskTrend } | null = null
 
   constructor(config: () => Config, problems: MemberProblems) {
@@ -52,7 +54,8 @@ export class Disks {
     const boundedBytes = wal ? Math.min(wal.walBytes, usualBytes) + wal.reserveBytes : 0
     const retention = wal?.retention ?? null
     const leftMs = this.#timeLeft(now, retention)
-    this.#found = disks.map(({ hasWal, ...disk }) => {
+    this.#found = disks.map(({ hasWal, ...space }) => {
+      const disk = { ...space, ...this.#usedByOthers(now, space, hasWal) }
       const trend = this.#trends[disk.of]
       trend.note(now, disk.freeBytes, hasWal ? boundedBytes : 0)
       if (!hasWal || !retention) return { ...disk, fullInMs: trend.fullInMs() }
@@ -60,6 +63,13 @@ export class Disks {
     })
     const isRaftTold = this.#problems.list.some(({ code }) => code === 'raft_storage')
     return { problem: diskProblem(this.#found.filter(({ of }) => of !== 'raft' || !isRaftTold)) ?? inodes }
+  }
+
+  #usedByOthers(now: Instant, disk: Space, hasWal: boolean): Pick<DiskSpace, 'otherBytes'> {
+    if (disk.of !== 'data') return {}
+    if (diskProblem([{ ...disk, freeBytes: disk.freeBytes / 2 }]) === null) this.#otherFiles.forget()
+    const otherBytes = diskProblem([disk]) && this.#otherFiles.bytes(now, this.#config().postgresql.dataDir, hasWal)
+    return otherBytes === null ? {} : { otherBytes }
   }
 
   #timeLeft(now: Instant, retention: WalSample['retention']): number | null {

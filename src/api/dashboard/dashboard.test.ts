@@ -321,3 +321,11 @@ describe('GET /dashboard/history', () => {
     assert.deepEqual([(await get('since=today')).status, (await get('member=n9')).status], [400, 404])
   })
 })
+
+test('commits that waited in the last HA cycle are no longer said to wait once the server shows none waiting', async () => {
+  const agent = agentWith({ ask: async () => answered(REPLICA) })
+  const stalls = [{ cause: 'commits_wait', forMs: 20_000, confirmed: true, detail: '' }] as const
+  agent.current = { ...agent.current, progress: { stalls, failover: null } }
+  const state = readState(parseJson((await ask('GET /dashboard/state', undefined, { agent })).body))
+  assert.equal(state?.verdict.code, 'writable')
+})

@@ -21,6 +21,7 @@ const SECOND_LOOK_MS = 600
 export async function memberDocument(call: ReadingCall): Promise<JsonObject> {
   const { observer, clock, control, dashboard, status } = call
   const ports = control.insight.unreachedPorts?.()
+  const log = control.insight.serverLog?.()
   let look = await observer.recent(status, PATIENCE_MS)
   let stuck = noted(call, look)
   if (dashboard.commits.isUnsure) {
@@ -28,14 +29,15 @@ export async function memberDocument(call: ReadingCall): Promise<JsonObject> {
     look = await observer.fresh(control.status())
     stuck = noted(call, look)
   }
-  const now = control.status()
   const observation = look.kind === 'observed' ? look.observation : null
+  const now = withoutEndedWait(control.status(), observation)
   const wallMs = clock.wallMs()
   const { insight } = control
   const window = now.backups?.window
   const warmth = control.warming?.warmth
   const commits = observation && syncMode(now.settings) !== 'off' ? await commitSettingsOf(call) : null
   const unreached = (await ports) ?? []
+  const serverLog = await log
   const otherSite = insight.otherSite?.()
   // A query that failed before the server ran does not show that the running server is silent.
   const isTooEarly = look.kind === 'failed' && status.state !== 'running'
@@ -68,16 +70,28 @@ export async function memberDocument(call: ReadingCall): Promise<JsonObject> {
       ...(insight.routers ? { routers: insight.routers().toSorted() } : {}),
       ...(warmth ? { warmth: { ...warmth } } : {}),
       ...(otherSite ? { other_site: otherSiteDocument(otherSite) } : {}),
+      ...(serverLog ? { server_log: serverLog } : {}),
       work: insight.work().map((work) => ({ operation: work.operation, ...progressDocument(work) })),
       slots: slotsOf(observation),
-      disks: insight.disks().map(({ of, freeBytes, totalBytes, fullInMs, retained }) => ({
+      disks: insight.disks().map(({ of, freeBytes, totalBytes, fullInMs, retained, otherBytes }) => ({
         of,
         free_bytes: freeBytes,
         total_bytes: totalBytes,
         full_in_ms: fullInMs,
         ...(retained ? { retained_by: retained.by, retained_bytes: retained.bytes } : {}),
+        ...(otherBytes === undefined ? {} : { other_bytes: otherBytes }),
       })),
     },
+  }
+}
+
+/** The HA cycle notices only in its next run that commits go on again, so the newer observation overrules it. */
+function withoutEndedWait(status: ReadingCall['status'], seen: Observation | null): ReadingCall['status'] {
+  const { progress } = status
+  if (!progress || !seen || seen.commitsWaitFor) return status
+  return {
+    ...status,
+    progress: { ...progress, stalls: progress.stalls.filter(({ cause }) => cause !== 'commits_wait') },
   }
 }
 

@@ -43,7 +43,8 @@ export const STATUS_REASONS = {
   disk_space: 'A disk is nearly full, or will be full within a day.',
   watchdog_failed: "The member's watchdog does not work.",
   restart_pending: 'A changed parameter or a minor update needs a restart of PostgreSQL.',
-  clock_skew: "The member's clock differs from that of the answering agent.",
+  clock_skew:
+    "The member's clock differs from that of most members, or else from that of the member that the text names.",
   cache_cold: '`warm_standbys` has not warmed the cache of the standby.',
   fast_failover_unarmed: 'Fast failover is configured, and is not armed.',
   fast_failover_slower: 'Fast failover is armed with a longer timeout than the configured one.',

@@ -5,11 +5,13 @@ import type { MemberProblem, ProblemCode } from '../../cluster/reports/member-pr
 import type { Loss, Problem } from '../../cluster/reports/problem.ts'
 import { firstSentence, laterSentences, type ProblemReason, reasonsOf } from '../../cluster/reports/problem-reason.ts'
 import { parseBool } from '../../cluster/text/values.ts'
-import { remedyText } from '../remedy.ts'
+import { knownRemedy, remedyText } from '../remedy.ts'
 import { heldSiteAdvice, replacedSiteAdvice } from './closed-site.ts'
 import { commandLine } from './command-line.ts'
+import { otherFilesWays } from './disks.ts'
 import { type ClusterFacts, hearsStore, isPrimary, leaderOf } from './facts.ts'
 import { Fields } from './fields.ts'
+import { awaitedStandbys, isFirstCopy, suspensionWays, upgradeWays } from './planned-work.ts'
 import { type Advice, commitLoss, type FoundWay, unknownLoss, way } from './ways.ts'
 
 type Place = Pick<ClusterFacts, 'scope' | 'isOnKubernetes' | 'view'>
@@ -38,14 +40,30 @@ export function startWay(place: Place, member: string, more: string): FoundWay {
 }
 
 /** Returns the command that shows the agent's output, which includes PostgreSQL's log unless `logging_collector` is on. */
-export function logCommand(place: Place, member: string): string {
+function outputCommand(place: Place, member: string): string {
   return place.isOnKubernetes
     ? commandLine`kubectl logs ${member} --tail 100`
     : `journalctl -u ${unitOf(place, member)} -n 100`
 }
 
+/** Returns the command that shows the log which the member's PostgreSQL writes. */
+export function logCommand(facts: ClusterFacts, member: string): string {
+  const path = facts.members.find(({ name }) => name === member)?.report?.serverLog
+  if (!path) return outputCommand(facts, member)
+  return facts.isOnKubernetes
+    ? commandLine`kubectl exec ${member} -- tail -n 100 ${path}`
+    : commandLine`tail -n 100 ${path}`
+}
+
+export function logWay(facts: ClusterFacts, member: string, text = 'Look for the cause in its log.'): FoundWay {
+  return way('inspect', text, { command: logCommand(facts, member) })
+}
+
 /** On Kubernetes the advice names the manifest, because the operator would undo a change of the dynamic configuration. */
-export function strictModeAdvice({ isOnKubernetes, scope }: Place): Advice {
+export function strictModeAdvice(facts: ClusterFacts): Advice {
+  const { isOnKubernetes, scope } = facts
+  const awaited = awaitedStandbys(facts)
+  if (awaited && isFirstCopy(facts)) return { ways: [awaited] }
   const command = isOnKubernetes
     ? null
     : commandLine`matriarchctl edit-config ${scope} --set synchronous_mode_strict=false`
@@ -54,7 +72,7 @@ export function strictModeAdvice({ isOnKubernetes, scope }: Place): Advice {
   const text = `To accept writes that are lost with the disk of the primary, set synchronous_mode_strict to false${where}.`
   return {
     ways: [
-      way('repair_standby', 'Start or repair a standby.', { member: null }),
+      awaited ?? way('repair_standby', 'Start or repair a standby.', { member: null }),
       way('disable_strict_mode', text, { member: null, command, loses }),
     ],
     command,
@@ -94,12 +112,6 @@ const WAYS_BY_REASON: Readonly<Partial<Record<ProblemReason, readonly FoundWay[]
       loses: unknownLoss('any data on that host'),
     }),
   ],
-  wal_not_known_missing: [
-    way(
-      'repair_network',
-      'The replica falls behind, but nothing shows that it needs a new copy. Check the network to the leader, pg_hba.conf there, and the replication password.',
-    ),
-  ],
   old_data_immovable: [
     way(
       'repair',
@@ -122,6 +134,8 @@ export function adviceOn(
   if (code === 'site_replaced') return replacedSiteAdvice(facts)
   if (code === 'site_held') return heldSiteAdvice(facts)
   if (code === 'writes_refused' && problem.text.startsWith(READ_ONLY)) return readOnlyAdvice(facts)
+  if (code === 'strict_mode_suspended') return { text: firstSentence(problem.text), ways: suspensionWays(facts) }
+  if (code === 'way_back') return { text: firstSentence(problem.text), ways: upgradeWays(facts) }
   const reasons = reasonsOf(problem)
   const special = reasons.map((reason) => WAYS_BY_REASON[reason]).find((ways) => ways !== undefined)
   if (special) return { ways: special }
@@ -139,10 +153,30 @@ export function adviceOn(
       ways: [way('wait', 'Keep its data until another member is known to lead.')],
     }
   }
-  const command = member !== null && reasons.includes('cause_in_log') ? logCommand(facts, member) : null
+  if (member !== null && (QUOTE_AN_ERROR.includes(code) || reasons.includes('wal_not_known_missing')))
+    return { ways: [wayForError(problem, facts, member)] }
+  const needsLog = reasons.includes('cause_in_log') || (code === 'cannot_start' && isUnknownFatal(problem))
+  const log = member !== null && needsLog ? logWay(facts, member) : null
   const text = remedyOf(problem, facts)
-  if (text !== null) return { ways: [way(code === 'disk_full' ? 'free_space' : 'repair', text, { command })] }
-  return { ways: command === null ? [] : [way('inspect', 'Look for the cause in its log.', { command })] }
+  if (text === null) return { ways: log ? [log] : [] }
+  if (code !== 'disk_full') return { ways: [way('repair', text, { command: log?.command ?? null })] }
+  const disks = facts.members.find(({ name }) => name === member)?.report?.disks ?? []
+  return { ways: [way('free_space', text), ...disks.flatMap(otherFilesWays)] }
+}
+
+const QUOTE_AN_ERROR: readonly ProblemCode[] = ['cannot_log_in', 'cannot_copy']
+
+/** The remedy fits the error that the problem quotes. For an unknown error it is only to read the log. */
+function wayForError({ code, text }: MemberProblem, facts: ClusterFacts, member: string): FoundWay {
+  const known = knownRemedy(code, text)
+  if (known !== null) return way(code === 'cannot_reach_leader' ? 'repair_network' : 'repair', known)
+  return code === 'cannot_copy'
+    ? way('repair', "Correct what the error names. The agent's log has the rest, and the agent retries.")
+    : logWay(facts, member)
+}
+
+function isUnknownFatal({ code, text }: MemberProblem): boolean {
+  return /^PostgreSQL does not start/.test(text) && knownRemedy(code, text) === null && laterSentences(text) === null
 }
 
 function remedyOf({ code, text }: MemberProblem, { isOnKubernetes }: Place): string | null {

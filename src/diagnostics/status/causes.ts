@@ -2,11 +2,13 @@
  * Links each problem to the one that it follows from. Invariant: every problem is an item of the list exactly once, because scripts
  * filter that list. A cause is as severe as its worst consequence, so a screen that lists only causes agrees with the exit code.
  */
+import type { Action } from '../../cluster/reports/advice-codes.ts'
 import type { Problem } from '../../cluster/reports/problem.ts'
 import { withoutAdvice } from './advice.ts'
 import { markedWith, SEVERITIES, worstFirst } from './problem-order.ts'
 import type { StatusCode } from './status-code.ts'
 import { treesOf } from './trees.ts'
+import { isDrastic } from './ways.ts'
 
 /** The problems that can explain a problem, the likeliest first. */
 interface Causes {
@@ -32,8 +34,7 @@ const CANNOT_FOLLOW: readonly StatusCode[] = [
   'disk_stalled',
   'raft_storage',
 ]
-const REPLICA_IS_OUT: readonly StatusCode[] = [
-  'member_silent',
+const STANDBY_FAULTS: readonly StatusCode[] = [
   'not_running',
   'cannot_start',
   'data_unusable',
@@ -41,8 +42,8 @@ const REPLICA_IS_OUT: readonly StatusCode[] = [
   'cannot_reach_leader',
   'disk_stalled',
   'no_stream',
-  'voter_absent',
 ]
+const REPLICA_IS_OUT: readonly StatusCode[] = ['member_silent', ...STANDBY_FAULTS, 'voter_absent']
 
 const CAUSES: Readonly<Partial<Record<StatusCode, Causes>>> = {
   not_running: {
@@ -84,6 +85,7 @@ const CAUSES: Readonly<Partial<Record<StatusCode, Causes>>> = {
   clients_not_admitted: { replica: REPLICA_IS_OUT },
   commits_wait: { own: ['clients_not_admitted', 'no_standby'], replica: REPLICA_IS_OUT },
   single_copy: { replica: REPLICA_IS_OUT },
+  strict_mode_suspended: { replica: ['way_back'] },
   no_successor: {
     replica: [...REPLICA_IS_OUT, 'no_answer', 'lagging', 'wal_incomplete'],
     any: ['dcs_write_fails', 'no_standby'],
@@ -104,7 +106,21 @@ export function byCause(all: readonly Listed[], leader: string | null): readonly
     (one) => one,
     (one) => causeOf(one, all, leader),
   )
-  return worstFirst(trees.flatMap((tree) => grouped(tree.map(({ item }) => item))))
+  return repairsFirst(worstFirst(trees.flatMap((tree) => grouped(tree.map(({ item }) => item)))))
+}
+
+const DO_WITHOUT_STANDBY: readonly Action[] = ['disable_strict_mode', 'replace_member', 'remove_member']
+
+/** Moves the safe repairs of the standbys that answer ahead of any advice to turn strict mode off or to give a host up, which they may make needless. */
+function repairsFirst(listed: readonly Problem[]): readonly Problem[] {
+  const treeOf = (one: Problem): readonly Problem[] => (one.causedBy ? [] : [one, ...(one.consequences ?? [])])
+  const waysOf = (one: Problem): Problem['ways'] => treeOf(one).flatMap(({ ways }) => ways)
+  const at = listed.findIndex((one) => waysOf(one).some(({ action }) => DO_WITHOUT_STANDBY.includes(action)))
+  if (at < 0) return listed
+  const isRepair = (one: Problem): boolean =>
+    treeOf(one).some(({ code }) => STANDBY_FAULTS.some((fault) => fault === code)) && !waysOf(one).some(isDrastic)
+  const rest = listed.slice(at)
+  return [...listed.slice(0, at), ...rest.filter(isRepair), ...rest.filter((one) => !isRepair(one))]
 }
 
 function causeOf({ code, member }: Listed, all: readonly Listed[], leader: string | null): Listed | null {

@@ -2,7 +2,7 @@ import type { ProblemCode } from '../../cluster/reports/member-problem.ts'
 import { bytesText, spanText } from '../../cluster/text/quantities.ts'
 import type { DiskReport, MemberReport } from './report.ts'
 import type { StatusCode } from './status-code.ts'
-import { type Found, way } from './ways.ts'
+import { type Found, type FoundWay, way } from './ways.ts'
 
 const NEARLY_FULL = 0.05
 const SOON_MS = 24 * 3_600_000
@@ -32,7 +32,7 @@ export function diskProblems({ disks, problems }: Pick<MemberReport, 'disks' | '
           code: RETAINED_BY[retained.by] ?? 'retained_wal',
           severity: publishedText('disk_full') ? 'error' : 'warning',
           text: `${text}: ${retained.by} retains ${bytesText(retained.bytes)} of WAL`,
-          ways: [way('repair', `${advice}.`)],
+          ways: [...otherFilesWays(disk), way('repair', `${advice}.`)],
         },
       ]
     }
@@ -46,6 +46,13 @@ export function diskProblems({ disks, problems }: Pick<MemberReport, 'disks' | '
     const severity = freeBytes < totalBytes * 0.01 ? 'error' : 'warning'
     return [{ ...kind, severity, text, ways: [way('free_space', todo)] }]
   })
+}
+
+/** Names the space that other files take, if they take a tenth of the disk, and more than any retained WAL. */
+export function otherFilesWays({ otherBytes = 0, totalBytes, retained }: DiskReport): readonly FoundWay[] {
+  if (otherBytes <= Math.max(totalBytes / 10, retained?.bytes ?? 0)) return []
+  const share = `${bytesText(otherBytes)} of the ${bytesText(totalBytes)}`
+  return [way('free_space', `About ${share} are used outside the data directory: look for room there first.`)]
 }
 
 function spaceText({ of, freeBytes, totalBytes, fullInMs, retained }: DiskReport): string {

@@ -4,6 +4,7 @@ import type { Loss } from '../../cluster/reports/problem.ts'
 import { expectsBackups } from '../../cluster/site-backups.ts'
 import { bytesText, spanText } from '../../cluster/text/quantities.ts'
 import type { OtherSiteReport, SiteFault, SiteLag } from '../../ports/other-site.ts'
+import { remedyForError } from '../remedy.ts'
 import { commandLine } from './command-line.ts'
 import { type ClusterFacts, leaderOf } from './facts.ts'
 import { type OtherSiteState, otherSiteState } from './other-site-report.ts'
@@ -73,7 +74,7 @@ const ITEMS: Readonly<Record<SiteFault, (subject: Subject) => Found>> = {
     ways: [
       way(
         'repair_network',
-        'Let this site log in to its PostgreSQL: check partner_site, the firewall, pg_hba, the passwords and the CA. A site that restarts needs that login to rule out split-brain.',
+        `${remedyForError(error) ?? 'Let this site log in to its PostgreSQL.'} A site that restarts needs that login to rule out split-brain.`,
       ),
     ],
   }),
@@ -86,7 +87,7 @@ const ITEMS: Readonly<Record<SiteFault, (subject: Subject) => Found>> = {
     ways: [
       way(
         'inspect',
-        `Look for the cause in ${isStandbySite ? '' : 'matriarchctl status there, and in '}the PostgreSQL log of the standby leader. It may be pg_hba, the replication slot, or WAL that was removed.`,
+        `Look for the cause in ${isStandbySite ? '' : 'matriarchctl status there, and in '}the PostgreSQL log of the standby leader.`,
       ),
     ],
   }),
@@ -121,10 +122,14 @@ function lostPrimarySite(subject: Subject): Found {
 }
 
 function promotion({ scope, lag }: Subject): FoundWay {
-  return way('promote_site', 'Otherwise power its hosts off or block their clients, and promote this site.', {
-    command: commandLine`matriarchctl promote-cluster ${scope}`,
-    loses: promotionLoss(lag),
-  })
+  return way(
+    'promote_site',
+    'Otherwise power its hosts off or block their clients (split-brain), and promote this site.',
+    {
+      command: commandLine`matriarchctl promote-cluster ${scope}`,
+      loses: promotionLoss(lag),
+    },
+  )
 }
 
 /**

@@ -31,14 +31,18 @@ export function pause(facts: ClusterFacts): Found | null {
     ...found,
     ways: [
       startWay(facts, absent, 'That loses no commit.'),
-      way('resume', `${absent} led last. Only if it is lost for good, resume the cluster.`, { command, loses }),
+      way(
+        'resume',
+        `${absent} led last. Only if it is lost for good, make sure that it is off (split-brain), and resume the cluster.`,
+        { command, loses },
+      ),
     ],
   }
 }
 
 export function startLastLeader({ scope }: ClusterFacts, name: string): FoundWay {
   const text =
-    'It was the last leader, and may have commits that the others lack. Unless you are working on its data or have promoted another server, start it before you resume.'
+    'It was the last leader, and may have commits that the others lack. Unless you are working on its data or have promoted another server (split-brain), start it before you resume.'
   return way('start_postgres', text, { command: commandLine`matriarchctl restart ${scope} ${name}` })
 }
 

@@ -1,4 +1,5 @@
 import { lastLeaderOf } from '../../cluster/keys/last-leader.ts'
+import { isVoter } from '../../cluster/keys/sync-state.ts'
 import { isNofailover } from '../../cluster/keys/tags.ts'
 import { isSystemIdentifier, lockOwner, memberNamed } from '../../cluster/keys/view.ts'
 import { isDefect } from '../../cluster/reports/fitness.ts'
@@ -7,8 +8,9 @@ import type { Problem } from '../../cluster/reports/problem.ts'
 import { syncMode } from '../../cluster/settings/settings.ts'
 import { bytesText, namesText, spanText } from '../../cluster/text/quantities.ts'
 import { quoteLiteral } from '../../cluster/text/sql.ts'
-import { adviceOn, logCommand, strictModeAdvice } from './advice.ts'
+import { adviceOn, logWay, strictModeAdvice } from './advice.ts'
 import { byCause } from './causes.ts'
+import { clockSkew } from './clocks.ts'
 import { unguardedSite } from './closed-site.ts'
 import { commandLine } from './command-line.ts'
 import { localCommitText } from './commit-safety.ts'
@@ -63,7 +65,7 @@ function foundAt(member: SeenMember, facts: ClusterFacts): readonly Found[] {
 function pastCrash({ name, report }: SeenMember, facts: ClusterFacts): readonly Found[] {
   if (!report || hasStall(report, 'crash_loop')) return []
   const crashes = report.problems.filter(({ code }) => code === 'backend_crashed')
-  const ways = [way('inspect', 'Look for the cause in its log.', { command: logCommand(facts, name) })]
+  const ways = [logWay(facts, name)]
   return crashes.map((one) => ({ ...one, severity: 'note', ways }))
 }
 
@@ -109,7 +111,7 @@ function notRunning(member: HeardMember, facts: ClusterFacts): Found | null {
     return { ...found, reason: 'last_leader_stopped', ways: [startLastLeader(facts, name)] }
   if (facts.settings.paused) return { ...found, ...startInPause(facts, member) }
   const text = 'The agent starts it again by itself. If it keeps stopping, look for the cause in the PostgreSQL log.'
-  return { ...found, ways: [way('inspect', text, { command: logCommand(facts, name) })] }
+  return { ...found, ways: [logWay(facts, name, text)] }
 }
 
 function silentStore(facts: ClusterFacts): Found | null {
@@ -279,12 +281,7 @@ const MEMBER_CHECKS: readonly MemberCheck[] = [
     const all = isOneOfSeveral ? commandLine`matriarchctl restart ${scope} --pending` : command
     return { ...found, ways: [way('restart', 'Restart at a convenient time.', { command: all })], command }
   },
-  ({ report }, { at }) => {
-    const offMs = report.wallMs === null ? 0 : Math.abs(report.wallMs - at)
-    if (offMs < CLOCKS_APART_MS) return null
-    const text = `its clock is ${spanText(offMs)} off`
-    return { reason: 'clock_skew', severity: 'warning', text, ways: [way('repair', 'Check NTP on its host.')] }
-  },
+  clockSkew,
 ]
 
 function withoutStandby({ name, report }: HeardMember, facts: ClusterFacts): Found | null {
@@ -293,9 +290,6 @@ function withoutStandby({ name, report }: HeardMember, facts: ClusterFacts): Fou
   const text = 'commits wait, because no synchronous standby is connected and synchronous_mode_strict is on'
   return { code: 'no_standby', severity: 'error', text, ...strictModeAdvice(facts) }
 }
-
-/** A smaller difference between clocks is not reported, because an answer may have taken up to two seconds to arrive. */
-const CLOCKS_APART_MS = 4_000
 
 /**
  * Whether the reporting member has a disk fault. It may then be unable to write its own Raft log, so the DCS looks down to it even if the rest of
@@ -356,9 +350,7 @@ function notStreaming({ name, report }: HeardMember, facts: ClusterFacts): Found
     code: 'no_stream',
     severity: 'warning',
     text: 'it is not streaming from the leader',
-    ways: [
-      way('inspect', 'It may fall behind. If this lasts more than a minute, look for the cause in its PostgreSQL log.'),
-    ],
+    ways: [logWay(facts, name, 'If this lasts, look for the cause in its PostgreSQL log.')],
   }
 }
 
@@ -404,15 +396,15 @@ function tooFarBehind({ name, report }: HeardMember, facts: ClusterFacts): Found
   const { settings, view } = facts
   if (leader === null || leader.name === name || behind <= settings.maximumLagOnFailover) return null
   if (isNofailover(memberNamed(view, name)?.data.tags ?? {}) || settings.standbyCluster) return null
+  const isFit = facts.candidates.some(({ member, verdict }) => member === name && verdict === 'fit')
+  // Commits wait for such a standby, so the election does not count the WAL that it has not confirmed.
+  if (isFit && syncMode(settings) !== 'off' && isVoter(view.sync, name) && !settings.checkUnconfirmedLag) return null
   return {
     code: 'lagging',
     severity: 'warning',
     text: `it is ${bytesText(behind)} behind: more than maximum_lag_on_failover`,
     ways: [
-      way(
-        'inspect',
-        'This replication lag excludes it from automatic failover. Check its disk, its network and queries that block replay.',
-      ),
+      way('inspect', 'It has not received that WAL. If this replication lag lasts, check its network and its disk.'),
     ],
   }
 }

@@ -67,11 +67,15 @@ function recovery(facts: ClusterFacts): FoundWay {
  */
 export function recoverWay(member: string | null): FoundWay {
   const where = member ?? 'the host with the most data'
-  return way('recover', `Only if they are lost for good, recover the cluster on ${where}.`, {
-    member,
-    command: 'matriarchctl recover',
-    loses: unknownLoss('the commits that only the lost hosts have'),
-  })
+  return way(
+    'recover',
+    `Only if they are lost for good, make sure that they are off (split-brain), and recover the cluster on ${where}.`,
+    {
+      member,
+      command: 'matriarchctl recover',
+      loses: unknownLoss('the commits that only the lost hosts have'),
+    },
+  )
 }
 
 /** Reports the absent voters that are not listed as silent members, such as a witness or a member that was stopped or is long gone. */

@@ -16,6 +16,7 @@ import {
 } from './facts.ts'
 import { type Layout, type Obstacle, singlePointsOfFailure } from './forecast.ts'
 import { layoutOf } from './leader-loss.ts'
+import { awaitedStandbys } from './planned-work.ts'
 import { absentVoters } from './raft-group.ts'
 import { lateStandbysText, linkProblems } from './slow-failover.ts'
 import { candidateWords, takeoverOf } from './takeover.ts'
@@ -41,7 +42,7 @@ export function noSuccessor(facts: ClusterFacts): Found | null {
     code: 'no_successor',
     severity: 'error',
     text: 'no member could take over now',
-    ways: [way('repair_standby', todo)],
+    ways: [awaitedStandbys(facts) ?? way('repair_standby', todo)],
   }
 }
 

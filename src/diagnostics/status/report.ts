@@ -94,6 +94,8 @@ export interface MemberReport {
   readonly warmth: Warmth | null
   /** Only the leader of a cluster with `partner_site` reports this. */
   readonly otherSite?: OtherSiteReport | null
+  /** The file that the logging collector of its PostgreSQL writes. Releases up to 5.4 do not send this. */
+  readonly serverLog?: string | null
   /** Its clock, in milliseconds since 1970. */
   readonly wallMs: number | null
 }
@@ -115,6 +117,8 @@ export interface DiskReport {
   readonly fullInMs: number | null
   /** The WAL that is filling the disk, and what retains that WAL. */
   readonly retained?: { readonly by: string; readonly bytes: number }
+  /** The space that is used outside the data directory. It is measured only while the disk is nearly full. */
+  readonly otherBytes?: number
 }
 
 /** @returns `null` where the document is not about a member */
@@ -196,7 +200,9 @@ export function readReport(document: Json | undefined): MemberReport | null {
       if (of === null || freeBytes === null || totalBytes === null) return null
       const [by, bytes] = [disk.text('retained_by'), disk.number('retained_bytes')]
       const retained = by === null || bytes === null ? {} : { retained: { by, bytes } }
-      return { of, freeBytes, totalBytes, fullInMs: disk.number('full_in_ms'), ...retained }
+      const otherBytes = disk.number('other_bytes')
+      const others = otherBytes === null ? {} : { otherBytes }
+      return { of, freeBytes, totalBytes, fullInMs: disk.number('full_in_ms'), ...retained, ...others }
     }),
     divergedWal: parseDivergedWalList(own.json('diverged_wal')),
     recoveryWindow: parseWindow(own.json('recovery_window')),
@@ -206,6 +212,7 @@ export function readReport(document: Json | undefined): MemberReport | null {
       ? { ratio: own.in('warmth').number('ratio'), obstacle: own.in('warmth').text('obstacle') }
       : null,
     otherSite: readOtherSiteReport(own.in('other_site')),
+    serverLog: own.text('server_log'),
     wallMs: own.number('now'),
   }
 }

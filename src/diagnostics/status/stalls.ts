@@ -1,8 +1,10 @@
+import type { Loss } from '../../cluster/reports/problem.ts'
 import { type Stall, type StallCause, type StallFailover, writeStall } from '../../cluster/reports/progress.ts'
 import { syncMode } from '../../cluster/settings/settings.ts'
 import { spanText } from '../../cluster/text/quantities.ts'
 import { blockerWords, causeWords } from '../stall-words.ts'
 import { commandLine } from './command-line.ts'
+import { NO_LOSS, synchronousLossText } from './commit-safety.ts'
 import { type ClusterFacts, type HeardMember, successors } from './facts.ts'
 import { suspensionAdvice } from './fast-failover.ts'
 import type { MemberReport } from './report.ts'
@@ -12,8 +14,7 @@ const ADVICE: Readonly<Record<StallCause, string>> = {
   disk_stalled: 'Check its storage and the kernel log (dmesg), and whether a snapshot has frozen the file system.',
   not_responding:
     'The cause is unknown. Check the PostgreSQL log, the load of its host, and DNS if log_hostname is on.',
-  login_fails:
-    'A restart cures lost shared memory: set RemoveIPC=no in logind.conf. For missing or damaged files, check its storage.',
+  login_fails: 'Check its storage for the missing or damaged file.',
   unreachable: 'Check the firewall and the network in front of its port, and postgresql.connect_address.',
   wal_stalled: 'Check the storage of pg_wal, and the wait events in pg_stat_activity.',
   commits_wait: 'Check the synchronous standby. Commits continue when it catches up or is replaced.',
@@ -31,6 +32,21 @@ function processAdvice({ detail }: Stall): string | null {
   return /\(state [TD]\)/.test(detail)
     ? 'Check the state of its PostgreSQL processes: T is stopped (send SIGCONT), D waits for storage.'
     : null
+}
+
+function adviceFor(stall: Stall, facts: ClusterFacts): string {
+  const { cause, detail } = stall
+  // The name of a shared memory segment is the same in every language.
+  if (cause === 'login_fails' && /shared memory|\/PostgreSQL\.\d|pg_dynshmem/.test(detail))
+    return 'A restart cures lost shared memory: set RemoveIPC=no in logind.conf.'
+  return (cause === 'not_responding' ? (suspensionAdvice(facts) ?? processAdvice(stall)) : null) ?? ADVICE[cause]
+}
+
+/** In a synchronous mode the candidate has every commit that has waited for a standby. Only the leader's settings can show that all have. */
+function failoverLoss(facts: ClusterFacts, leader: HeardMember, candidate: string): Loss | null {
+  if (syncMode(facts.settings) === 'off') return unknownLoss(`the commits that ${candidate} lacks`)
+  const isSafe = synchronousLossText(facts, leader, [candidate]) === NO_LOSS
+  return isSafe ? null : unknownLoss('any commits that have not waited for a standby')
 }
 
 export function hasStall({ progress }: MemberReport, ...causes: readonly StallCause[]): boolean {
@@ -54,25 +70,23 @@ export function failoverWords(failover: StallFailover | null): string {
 }
 
 /** One problem for each stall of a member, with its evidence. */
-export function stallProblems({ report: { progress } }: HeardMember, facts: ClusterFacts): readonly Found[] {
+export function stallProblems(member: HeardMember, facts: ClusterFacts): readonly Found[] {
+  const { progress } = member.report
   const candidate = successors(facts).find((name) =>
     facts.members.some((one) => one.name === name && one.report?.progress.stalls.length === 0),
   )
   return progress.stalls.map((stall): Found => {
     const { cause, detail } = stall
     const text = detail === '' ? stallWords(stall) : `${stallWords(stall)}: ${detail}`
-    const todo =
-      (cause === 'not_responding' ? (suspensionAdvice(facts) ?? processAdvice(stall)) : null) ?? ADVICE[cause]
     const found = {
       code: cause,
       severity: cause === 'probe_unavailable' ? 'warning' : 'error',
       text,
-      ways: [way('repair', todo)],
+      ways: [way('repair', adviceFor(stall, facts))],
     } as const
     if (!progress.failover || candidate === undefined || stall !== writeStall(progress)) return found
     const command = commandLine`matriarchctl failover ${facts.scope} --candidate ${candidate}`
-    // In a synchronous mode this failover loses nothing, because only a member with every acknowledged commit is offered as the candidate.
-    const loses = syncMode(facts.settings) === 'off' ? unknownLoss(`the commits that ${candidate} lacks`) : null
+    const loses = failoverLoss(facts, member, candidate)
     const failover = way('failover', `Or fail over to ${candidate} now.`, { member: candidate, command, loses })
     return { ...found, ways: [...found.ways, failover], command }
   })

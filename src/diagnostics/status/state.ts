@@ -164,6 +164,8 @@ function memberState(facts: ClusterFacts, seen: SeenMember): MemberState {
   const candidate = facts.candidates.find((one) => one.member === name)
   const upstream = report?.upstream == null ? null : memberAt(facts, report.upstream)
   const sender = facts.members.find((one) => one.name === upstream) ?? leader
+  // A WAL receiver calls itself streaming until wal_receiver_timeout, even if the host of its sender has lost power.
+  const isSenderLost = facts.silentOwner === 'unknown' && upstream === lockOwner(facts.view)
   return {
     name,
     apiUrl: seen.apiUrl,
@@ -173,7 +175,10 @@ function memberState(facts: ClusterFacts, seen: SeenMember): MemberState {
     isLeader,
     role: roleWord(facts, seen, isLeader),
     ...(hasLedLast(facts, seen) && { ledLast: true }),
-    state: report === null ? 'silent' : (report.action ?? (report.isStreaming ? 'streaming' : report.state)),
+    state:
+      report === null
+        ? 'silent'
+        : (report.action ?? (report.isStreaming && !isSenderLost ? 'streaming' : report.state)),
     answers: report !== null,
     silentForMs: report === null ? silentForMs : null,
     timeline: report?.timeline ?? null,

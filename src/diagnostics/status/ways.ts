@@ -1,6 +1,6 @@
 /*
  * Builds a problem of `status` from its `ways`, which are its remedies in the order in which to try them. Invariant: `todo`, `command` and every
- * screen are derived from `ways`, so a script and a person get the same advice.
+ * screen are derived from `ways`, so a script and a person get the same advice. No drastic remedy comes before a safe one.
  */
 import type { Action, StatusReason } from '../../cluster/reports/advice-codes.ts'
 import { type Loss, type Problem, shownWays, type Way } from '../../cluster/reports/problem.ts'
@@ -43,11 +43,16 @@ export function commitLoss(whose: string, bytes: number, bound: NonNullable<Loss
   }
 }
 
+/** Whether a remedy loses something, or gives a host up. */
+export function isDrastic({ action, loses }: Pick<Way, 'action' | 'loses'>): boolean {
+  return loses !== null || action === 'replace_member' || action === 'remove_member'
+}
+
 export function problemOf(member: string | null, found: Found): Problem<StatusCode> {
   const { code = 'status', reason = code, severity, text } = found
-  const ways = found.ways.map(
-    ({ action, member: whose = member, ...rest }): Way => ({ action, member: whose, ...rest }),
-  )
+  const ways = found.ways
+    .toSorted((a, b) => Number(isDrastic(a)) - Number(isDrastic(b)))
+    .map(({ action, member: whose = member, ...rest }): Way => ({ action, member: whose, ...rest }))
   // Scripts may run `command`, so by default it is the first remedy's command only if that remedy loses no data. A few checks set a command that
   // loses data explicitly, to stay compatible with earlier releases.
   const command = found.command !== undefined ? found.command : ways[0]?.loses === null ? ways[0].command : null

@@ -42,6 +42,7 @@ test('a login error without a SQLSTATE, such as a TLS error, is reported once it
   now = 2000
   logins.note(failure)
   assert.match(problems.list[0]?.text ?? '', /as admin: Hostname\/IP does not match/)
+  assert.doesNotMatch(problems.list[0]?.text ?? '', /pg_hba/)
   assert.equal(logins.failure?.fault, 'other')
   logins.note(null)
   assert.deepEqual([problems.list, logins.failure], [[], null])

@@ -65,7 +65,7 @@ export class Logins {
     this.#failure = { fault, since, at, error }
     if (failure.sqlState === undefined && elapsedMs(since, at) < BROKEN_MS) return
     const user = config().postgresql.superuser.username ?? defaultUser()
-    const isAccess = failure.sqlState === undefined || failure.sqlState.startsWith('28')
+    const isAccess = failure.sqlState?.startsWith('28') === true
     const advice = isAccess ? '. See postgresql.authentication.superuser in its file, and pg_hba.conf' : ''
     const text = `the agent cannot log in to its own PostgreSQL as ${user}: ${error}${advice}`
     if (problems.report('cannot_log_in', text)) log.error(text)

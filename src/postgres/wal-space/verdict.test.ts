@@ -176,3 +176,10 @@ test('a former primary that does not archive as a standby gets no forced restart
   }
   assert.deepEqual([needs(false), needs(true)], [false, true])
 })
+
+test('wal_keep_size is blamed for a full disk only if its WAL takes a good part of that disk', () => {
+  const full = facts({ freeMb: 0 })
+  const isBlamed = (mb: number): boolean =>
+    judgeWal({ ...full, users: { ...full.users, slots: [], keepBytes: mb * MB } }).isFilling
+  assert.deepEqual([isBlamed(128), isBlamed(1024)], [false, true])
+})

@@ -60,6 +60,7 @@ export interface WalVerdict {
 /** The threshold must leave room for the WAL that is written during one check and one checkpoint. */
 const LEAST_SEGMENTS = 8
 const DEFAULT_SHARE = 0.1
+const USUAL_WAL_SHARE = 0.15
 const BLOCKING_SEGMENTS = 4
 
 /** The threshold in force, and the reason if the configured one is refused. */
@@ -96,11 +97,13 @@ export function judgeWal(facts: WalFacts): WalVerdict {
   // So none is forced on a former primary with unarchived WAL. On any standby it frees WAL only up to the primary's last checkpoint.
   const risksArchive = users.inRecovery && !users.archivesAsStandby && all.some(({ kind }) => kind === 'archiver')
   const heldBytes = Math.max(0, users.end - (holder?.position ?? users.end))
+  // Every server keeps some WAL for these two reasons. That WAL explains a full disk only if it takes a good part of it.
+  const isUsual = holder?.kind === 'checkpoint' || holder?.kind === 'wal_keep_size'
   return {
     roomBytes,
     holder,
     heldBytes,
-    isFilling: heldBytes >= Math.max(roomBytes / 2, 3 * segmentBytes),
+    isFilling: heldBytes >= Math.max(roomBytes / 2, 3 * segmentBytes, isUsual ? disk.totalBytes * USUAL_WAL_SHARE : 0),
     giveUp: all.filter(mayGo).filter(({ position }) => isWorth(needed - position, roomBytes)),
     needsCheckpoint:
       !settings.paused && !risksArchive && isWorth((afterCheckpoint[0]?.position ?? users.end) - oldest, roomBytes / 2),

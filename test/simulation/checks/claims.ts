@@ -5,6 +5,7 @@
 import type { Action } from '../../../src/cluster/reports/advice-codes.ts'
 import { exitCode } from '../../../src/diagnostics/status/exit-code.ts'
 import type { ClusterState } from '../../../src/diagnostics/status/state.ts'
+import { unsafeAdvice } from '../../../src/diagnostics/status/testing/advice-rules.ts'
 import { commonPoint, includes, sharedUpTo, type WalPosition } from '../pg/wal.ts'
 import { type Checks, during, failed, hasLedLast, isSteady, type Truth, UNKNOWN_END } from './truth.ts'
 
@@ -142,6 +143,9 @@ const CHECKS: Checks<Facts> = {
       const most = loses === null ? 0 : loses.bound === 'at_most' ? loses.bytes : null
       if (most !== null && sizes.every((size) => size > most)) yield `${action} of ${member} loses more than it says`
     }
+  },
+  *'order of the advice'({ state }) {
+    yield* unsafeAdvice(state)
   },
   *advice({ state, asked: { wal, acknowledged, holder, running, unseen }, isLasting }) {
     const ways = state.problems.flatMap((problem) => problem.ways)

@@ -28,7 +28,7 @@ function settled(scene: Scene): ClusterFacts {
 }
 
 /** Each member is a Raft voter, and `pg_hba` lists the hosts. */
-function withRaft(scene: Scene): ClusterFacts {
+export function withRaft(scene: Scene): ClusterFacts {
   const hba = ['n1', 'n2', 'n3'].map((host) => `hostssl replication replicator ${host}/32 scram-sha-256`)
   const facts = settled({ ...scene, keys: { config: { postgresql: { pg_hba: hba } }, ...scene.keys } })
   const members = facts.members.map((one) => ({ ...one, raftAddress: `${one.name}:2380` }))
@@ -36,7 +36,7 @@ function withRaft(scene: Scene): ClusterFacts {
   return { ...facts, members, raftGroup: { self: 'n2:2380', members: voters } }
 }
 
-function pair(facts: ClusterFacts): ClusterFacts {
+export function pair(facts: ClusterFacts): ClusterFacts {
   const candidates = facts.candidates.filter(({ member }) => member !== 'n3')
   return { ...facts, members: facts.members.filter(({ name }) => name !== 'n3'), candidates }
 }
