@@ -2,6 +2,7 @@ import type { MemberProblems } from '../cluster/reports/member-problem.ts'
 import type { Timing } from '../cluster/settings/settings.ts'
 import type { JsonObject } from '../cluster/text/json.ts'
 import { loadConfiguration } from '../config/configuration.ts'
+import { textAt } from '../config/document-path.ts'
 import { effectiveConfig } from '../config/effective.ts'
 import type { Environment } from '../config/environment.ts'
 import { type LocalConfiguration, printProblem } from '../config/local.ts'
@@ -11,6 +12,8 @@ import { homeDirectory } from '../config/system-user.ts'
 import type { Config, Problem } from '../config/types.ts'
 import type { Log } from '../ports/log.ts'
 import { usableMemoryBytes } from '../system/memory.ts'
+
+const RAFT_PASSWORD = ['raft', 'password']
 
 /** Where the configuration came from at start, so that a reload reads the same places again. */
 export interface ConfigOrigin {
@@ -66,19 +69,26 @@ export class SettingsSource {
 
   /** Reads the local configuration again, as on SIGHUP. Returns whether it is usable and has changed. */
   async reloadLocal(): Promise<boolean> {
-    if (this.#origin.path === null) return false
+    if (this.#origin.path === null && !this.#local.secrets?.files.size) return false
     const loaded = await loadConfiguration({ path: this.#origin.path, env: this.#origin.environment })
     if (loaded.kind === 'broken') {
       for (const problem of loaded.problems) this.#log.error(printProblem(problem))
       this.#log.error(
-        `${this.#origin.path} has errors, so the previous configuration stays in force. Correct it and reload again`,
+        `${this.#origin.path ?? 'The configuration'} has errors, so the previous configuration stays in force. Correct it and reload again`,
       )
       return false
     }
     if (sameDocument(loaded.local.document, this.#local.document)) {
+      // A user who has added a file beside a password expects a change.
+      for (const { path, message } of loaded.local.secrets?.findings ?? [])
+        this.#log.warning(`${path.join('.')}: ${message}`)
       this.#log.info('The configuration file was read again, and has no changes.')
       return false
     }
+    if (textAt(loaded.local.document, RAFT_PASSWORD) !== textAt(this.#local.document, RAFT_PASSWORD))
+      this.#log.warning(
+        'raft.password has changed, but a reload does not apply it. All agents have to restart together, in a pause: see docs/security.md#change-passwords',
+      )
     return this.#rebuild(loaded.local)
   }
 

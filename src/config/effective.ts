@@ -100,6 +100,7 @@ export function localWarnings(local: LocalConfiguration): Problem[] {
   const tags = local.document['tags']
   return [
     ...local.environment.warnings.map(plain),
+    ...(local.secrets?.findings ?? []).map((finding) => placed(finding, local)),
     ...unknownKeys(local.document).map((finding) => placed(finding, local)),
     ...local.sources.flatMap(({ ambiguous = [] }) => ambiguous).map((path) => placed(unquoted(path), local)),
     ...local.sources.flatMap(repeatedKeys),

@@ -34,9 +34,17 @@ const NAMED: ReadonlyMap<string, Variable> = new Map<string, Variable>([
   ),
   // Patroni documents this name, but never read it.
   ['POSTGRESQL_BIN_IS_READY', { path: ['postgresql', 'bin_name', 'pg_isready'], type: 'text' }],
-  ...['etcd.username', 'etcd.password', 'etcd3.username', 'etcd3.password', 'consul.scheme'].map(
-    (path) => [variableName(path), { path: path.split('.'), type: 'text', conditional: true }] as const,
-  ),
+  ...[
+    'etcd.username',
+    'etcd.password',
+    'etcd3.username',
+    'etcd3.password',
+    'consul.scheme',
+    'etcd.password_file',
+    'etcd3.password_file',
+    'consul.token_file',
+    'zookeeper.key_password_file',
+  ].map((path) => [variableName(path), { path: path.split('.'), type: 'text', conditional: true }] as const),
   ['RETRIABLE_HTTP_CODES', { path: ['kubernetes', 'retriable_http_codes'], type: 'list', conditional: true }],
 ])
 
@@ -87,7 +95,8 @@ export function readEnvironment(env: Readonly<Record<string, string | undefined>
     const named = NAMED.get(modern ?? short)
     const found = named ?? genericVariable(short)
     if (!found) continue
-    consumed.push(name)
+    // The path of a secret is no secret, and a callback may read the same variable.
+    if (!name.endsWith('_FILE')) consumed.push(name)
     const superseded = modern !== undefined && Boolean(env[PREFIX + modern])
     if (superseded || (named && text === '')) continue
     const value = parseVariable(text, found.type)

@@ -1,9 +1,10 @@
 import { isObject, type Json, type JsonObject } from '../cluster/text/json.ts'
 import { addConditional, type Environment } from './environment.ts'
-import type { ConfigFiles } from './files.ts'
+import { type ConfigFiles, whyUnreadable } from './files.ts'
 import { RESERVED_NAME } from './keys/member.ts'
 import { withModernShapes } from './legacy.ts'
 import { mergePatch } from './merge.ts'
+import { readSecrets, type Secrets } from './secret-files.ts'
 import type { Problem } from './types.ts'
 import { compareCodePoints } from './yaml/code-points.ts'
 import { textsIn } from './yaml/texts.ts'
@@ -22,8 +23,10 @@ export interface Source {
 
 /** The local configuration as merged, and where each part of it came from (spec configuration.md 2.1). */
 export interface LocalConfiguration {
-  /** The merged document, with legacy forms of sections translated into the current ones. */
+  /** The merged document, with legacy forms of sections translated into the current ones, and with the secrets from their files. */
   readonly document: JsonObject
+  /** `written` is the document before the secrets' files were read. Only that may be printed or copied. */
+  readonly secrets?: Omit<Secrets, 'document'> & { readonly written: JsonObject }
   readonly sources: readonly Source[]
   readonly environment: Environment
 }
@@ -41,7 +44,7 @@ export interface LocalRequest {
 
 /**
  * Reads the local configuration (spec configuration.md 2.1). It is the file or directory at `path` merged with the `PATRONI_*` variables, or else
- * `PATRONI_CONFIGURATION`, or else the variables alone. This writes nothing, and checks only that the sources can be parsed.
+ * `PATRONI_CONFIGURATION`, or else the variables alone. This writes nothing, and checks only that the sources and the secrets' files can be read.
  */
 export async function loadLocal({ path, environment, files }: LocalRequest): Promise<LocalOutcome> {
   let sources: readonly Source[]
@@ -56,7 +59,18 @@ export async function loadLocal({ path, environment, files }: LocalRequest): Pro
   const merged = rest.reduce(mergePatch, first ?? {})
   const whole = sources.some(({ origin }) => origin.kind === 'file' && origin.path === CONFIGURATION_VARIABLE)
   const complete = whole ? merged : addConditional(merged, environment.conditional)
-  return { kind: 'ok', local: { document: withModernShapes(complete), sources, environment } }
+  const written = withModernShapes(complete)
+  const { document, ...secrets } = await readSecrets(written)
+  const local = { document, secrets: { ...secrets, written }, sources, environment }
+  const problems = secrets.findings
+    .filter(({ severity }) => severity === 'fatal')
+    .map((one) => problem(one.message, { key: one.path.join('.'), ...locate(local, one.path) }))
+  return problems.length > 0 ? { kind: 'broken', problems, exitCode: 1 } : { kind: 'ok', local }
+}
+
+/** The document that names the secrets' files instead of holding their content. */
+export function asWritten(local: LocalConfiguration): JsonObject {
+  return local.secrets?.written ?? local.document
 }
 
 /** Refuses an empty configuration and the reserved member name (spec configuration.md 2.1, last paragraph). */
@@ -74,6 +88,8 @@ export function locate(
   local: LocalConfiguration,
   path: Path,
 ): { readonly file: string | null; readonly line: number | null } {
+  const file = local.secrets?.files.get(path.join('.'))
+  if (file !== undefined) return { file, line: null }
   for (const source of local.sources.toReversed()) {
     if (!holds(source.document, path)) continue
     if (source.origin.kind === 'file') return { file: source.origin.path, line: source.lineOf(path) }
@@ -142,7 +158,7 @@ async function reading<T>(path: string, answer: Promise<T>): Promise<T> {
   try {
     return await answer
   } catch (error) {
-    throw new Unloadable(problem(reasonOf(error), { file: path }))
+    throw new Unloadable(problem(whyUnreadable(error), { file: path }))
   }
 }
 
@@ -160,15 +176,6 @@ function parseSource(text: string, path: string): Source {
     repeated: yaml.repeated,
     lineOf: (key) => yaml.lineOf(key),
   }
-}
-
-function reasonOf(error: unknown): string {
-  const { code } = error as NodeJS.ErrnoException
-  if (code === 'EACCES') return 'permission denied'
-  if (code === 'ENOENT') return 'no such file'
-  if (code === 'ERR_ENCODING_INVALID_ENCODED_DATA') return 'is not UTF-8'
-  if (code === 'ERR_FS_FILE_TOO_LARGE' || code === 'ERR_STRING_TOO_LONG') return 'is too large'
-  return `cannot be read: ${code ?? 'unknown error'}`
 }
 
 function holds(document: JsonObject, path: Path): boolean {

@@ -15,7 +15,7 @@ import { memoryParameters } from './memory-parameters.ts'
 const DYNAMIC_ONLY = ['ttl', 'loop_wait', 'retry_timeout', 'standby_cluster']
 
 /** Keys that libpq is given for a user; others in `authentication` are dropped (spec configuration.md 14.1). */
-export const USER_KEYS = [...keysBelow('postgresql.authentication.superuser')]
+export const USER_KEYS = [...keysBelow('postgresql.authentication.superuser')].filter((key) => !key.endsWith('_file'))
 
 /**
  * Builds the effective configuration as one tree (spec configuration.md 2.3). From lowest to highest precedence, it merges the defaults,

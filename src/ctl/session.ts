@@ -45,6 +45,8 @@ export interface CtlSettings {
   readonly citus: { readonly group: number; readonly database: string } | null
   /** The whole configuration from the file and the variables, including its secrets. */
   readonly document: JsonObject
+  /** The same with keys such as `password_file` in place of those secrets. A new configuration file is derived from this one. */
+  readonly written: JsonObject
   /** The member whose configuration file this is, or `null` if the file is only for the tool. */
   readonly member: LocalMember | null
 }

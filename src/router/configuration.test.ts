@@ -1,6 +1,9 @@
 import assert from 'node:assert/strict'
+import { mkdtemp, rm, writeFile } from 'node:fs/promises'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
 import { test } from 'node:test'
-import { readRouterConfiguration } from './configuration.ts'
+import { loadRouterConfiguration, readRouterConfiguration } from './configuration.ts'
 import { includeText } from './pgbouncer/include-file.ts'
 
 const SOCKET = '/var/run/postgresql/.s.PGSQL.6432'
@@ -86,4 +89,22 @@ test('a partner cluster is refused without the addresses of its members', () => 
   assert.deepEqual(good.config.clusters[0]?.partner, { scope: 'west', members: ['https://w:8008'] })
   assert.match(JSON.stringify(read('{cluster: west}')), /partner.members: is empty/)
   assert.match(JSON.stringify(read('{members: [w]}')), /partner.members: .*no address of a REST server/)
+})
+
+test('each secret can come from a file, and a missing one is named with its key', async (t) => {
+  const folder = await mkdtemp(join(tmpdir(), 'matriarch-router-'))
+  t.after(() => rm(folder, { recursive: true }))
+  const path = join(folder, 'router.yml')
+  const secrets = `credentials: {username: u, password_file: ${folder}/a, next_passwords_file: ${folder}/b}, tls: {key_password_file: ${folder}/c}`
+  await writeFile(path, `clusters: {o.1: {members: ${MEMBERS}, pgbouncer: ${POOLER}, ${secrets}}}`)
+  for (const name of ['a', 'b', 'c']) await writeFile(join(folder, name), `${name}\r\n`)
+  const read = await loadRouterConfiguration(path)
+  assert.ok(read.kind === 'configuration')
+  assert.deepEqual(read.config.clusters[0]?.credentials, { username: 'u', passwords: ['a', 'b'] })
+  assert.equal(read.config.clusters[0]?.tls.keyPassword, 'c')
+  await rm(join(folder, 'a'))
+  assert.deepEqual(await loadRouterConfiguration(path), {
+    kind: 'problems',
+    problems: [`clusters.o.1.credentials.password_file: ${folder}/a: no such file`],
+  })
 })

@@ -2,8 +2,9 @@ import { readFile } from 'node:fs/promises'
 import { hostname } from 'node:os'
 import { isRouterName } from '../cluster/reports/routing.ts'
 import { errorText } from '../cluster/text/error-text.ts'
-import { isObject } from '../cluster/text/json.ts'
+import { isObject, type JsonObject, sectionOf } from '../cluster/text/json.ts'
 import { parseReal } from '../cluster/text/values.ts'
+import { readSecrets } from '../config/secret-files.ts'
 import { type Finding, Section } from '../config/sections/section.ts'
 import { EARLY_LOG, logConfig } from '../config/sections/section-log.ts'
 import type { LogConfig } from '../config/types.ts'
@@ -48,10 +49,22 @@ const HOLD_LIMIT_MAX_S = 100
 /** Only these characters are allowed, because a database name is written into the pooler's configuration. */
 const DATABASE = /^[\w.$-]{1,63}$/
 
-/** Reads the configuration of `matriarch router`. */
+const SECRETS = [
+  ['credentials', 'password'],
+  ['credentials', 'next_passwords'],
+  ['tls', 'key_password'],
+]
+
+/** Reads the configuration of `matriarch router`, and the files of its secrets. */
 export async function loadRouterConfiguration(path: string): Promise<RouterConfiguration> {
   try {
-    return readRouterConfiguration(await readFile(path, 'utf8'))
+    const written = parseDocument(await readFile(path, 'utf8'))
+    if (typeof written === 'string') return { kind: 'problems', problems: [written] }
+    const scopes = Object.keys(sectionOf(written, 'clusters'))
+    const paths = scopes.flatMap((scope) => SECRETS.map((secret) => ['clusters', scope, ...secret]))
+    const { document, findings } = await readSecrets(written, paths)
+    const problems = findings.filter(({ severity }) => severity === 'fatal').map(printFinding)
+    return problems.length > 0 ? { kind: 'problems', problems } : understood(document, [...findings])
   } catch (error) {
     return { kind: 'problems', problems: [errorText(error)] }
   }
@@ -61,14 +74,18 @@ export async function loadRouterConfiguration(path: string): Promise<RouterConfi
 const HOST_MAX = 58
 
 export function readRouterConfiguration(source: string): RouterConfiguration {
+  const document = parseDocument(source)
+  return typeof document === 'string' ? { kind: 'problems', problems: [document] } : understood(document, [])
+}
+
+/** @returns the reason as a string if the text is no mapping */
+function parseDocument(source: string): JsonObject | string {
   const parsed = parseYaml(source)
-  if (parsed.kind === 'error') {
-    const at = parsed.line === null ? '' : `line ${parsed.line}: `
-    return { kind: 'problems', problems: [`${at}${parsed.message}`] }
-  }
-  const document = parsed.value
-  if (!isObject(document)) return { kind: 'problems', problems: ['expected a mapping with the key "clusters"'] }
-  const findings: Finding[] = []
+  if (parsed.kind === 'error') return `${parsed.line === null ? '' : `line ${parsed.line}: `}${parsed.message}`
+  return isObject(parsed.value) ? parsed.value : 'expected a mapping with the key "clusters"'
+}
+
+function understood(document: JsonObject, findings: Finding[]): RouterConfiguration {
   const root = new Section(document, [], findings)
   const clusters = root.section('clusters')
   if (Object.keys(clusters.document).length === 0) root.fatal('clusters', 'names no cluster')

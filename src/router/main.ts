@@ -2,6 +2,7 @@ import { stat } from 'node:fs/promises'
 import { errorText } from '../cluster/text/error-text.ts'
 import { EARLY_LOG } from '../config/sections/section-log.ts'
 import { createLogging } from '../log/logging.ts'
+import type { Log } from '../ports/log.ts'
 import { systemClock } from '../system/clock.ts'
 import { endWithReaders, exitAfterOutput } from '../system/exit.ts'
 import { holdClients } from './announcements/hold.ts'
@@ -61,7 +62,7 @@ async function perform(args: readonly string[]): Promise<number> {
   const { config } = loaded
   if (isPrint) return print(second, config)
   if (command === 'setup') return setUp(config, path, third ?? PGBOUNCER_INI)
-  return command === 'check' ? check(config) : run(config)
+  return command === 'check' ? check(config) : run(config, path)
 }
 
 /** @param path the router's configuration file. Its owner is the user of the router and PgBouncer. */
@@ -123,7 +124,7 @@ async function check({ clusters }: RouterConfig): Promise<number> {
   return errors > 0 ? 1 : 0
 }
 
-async function run({ name, log: logConfig, clusters, listen }: RouterConfig): Promise<number> {
+async function run({ name, log: logConfig, clusters, listen }: RouterConfig, path: string): Promise<number> {
   const logging = createLogging(EARLY_LOG, {
     wallMs: () => systemClock.wallMs(),
     pid: process.pid,
@@ -139,6 +140,11 @@ async function run({ name, log: logConfig, clusters, listen }: RouterConfig): Pr
   for (const signal of ['SIGTERM', 'SIGINT'] as const) process.on(signal, () => end.abort())
   log.info(`Leading clients as ${name}`)
   const routers = clusters.map((cluster) => new Router(cluster, { clock: systemClock, log, name }))
+  // Reloads run in turn, so that an earlier one cannot bring back an old password.
+  let reloads = Promise.resolve()
+  process.on('SIGHUP', () => {
+    reloads = reloads.then(() => reloadSecrets(path, routers, log))
+  })
   process.on('SIGUSR2', () => {
     log.info('This router is being removed on purpose, and tells the members')
     for (const router of routers) router.signOff()
@@ -152,6 +158,18 @@ async function run({ name, log: logConfig, clusters, listen }: RouterConfig): Pr
   server?.closeAllConnections()
   await logging.flush()
   return 0
+}
+
+async function reloadSecrets(path: string, routers: readonly Router[], log: Log): Promise<void> {
+  const loaded = await loadRouterConfiguration(path)
+  if (loaded.kind === 'problems') {
+    for (const problem of loaded.problems) log.error(`${path}: ${problem}`)
+    log.error(`${path} has errors, so the previous credentials stay in force. Correct it and reload again`)
+    return
+  }
+  for (const warning of loaded.warnings) log.warning(`${path}: ${warning}`)
+  for (const router of routers) router.useSecrets(loaded.config.clusters)
+  log.info('The credentials were read again. Any other change needs a restart')
 }
 
 const args = process.argv.slice(2)

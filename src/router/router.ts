@@ -43,7 +43,9 @@ export class Router {
   readonly #members: Members
   readonly #poolers: readonly Pooler[]
   readonly #haproxies: readonly Haproxy[]
-  readonly #authorization: string | null
+  /** The listeners share this list, so a reload changes it in place. */
+  readonly #authorizations: string[] = []
+  #keyPassword: string | null = null
   #route: Route
   #wake: (() => void) | null = null
   #hasNews = false
@@ -53,26 +55,26 @@ export class Router {
   #work: Promise<void> = Promise.resolve()
 
   constructor(config: ClusterRoute, parts: RouterParts) {
-    const { credentials, tls, scope, members, poolers, haproxy } = config
+    const { tls, scope, members, poolers, haproxy } = config
     const { clock, log, name } = parts
     this.#config = config
     this.#parts = parts
     this.#route = { target: null, hold: null, isSpent: false, startedAt: clock.now() }
     this.#poolers = poolers.map((pooler) => new Pooler(pooler, { clock, log }))
     this.#haproxies = haproxy ? [new Haproxy(haproxy, { clock, log })] : []
-    const authorizations = (credentials?.passwords ?? []).map(
-      (password) => `Basic ${Buffer.from(`${credentials?.username}:${password}`).toString('base64')}`,
-    )
+    this.useSecrets([config])
     // Only the chain is verified, because members are often reached by addresses that no certificate names. Without a CA nothing is verified.
     const verification = tls.cacert === null ? 'none' : 'chain'
-    const http = createHttpClient({ userAgent: 'matriarch-router', tls: () => loadTls(tls, verification) }, clock)
-    this.#authorization = authorizations[0] ?? null
+    const http = createHttpClient(
+      { userAgent: 'matriarch-router', tls: () => loadTls({ ...tls, keyPassword: this.#keyPassword }, verification) },
+      clock,
+    )
     const listening: ListenerParts = {
       clock,
       log,
       http,
       router: name,
-      authorizations,
+      authorizations: this.#authorizations,
       scope,
       onNews: this.#news,
       hasReaders: poolers.some(({ readers }) => Object.keys(readers).length > 0),
@@ -83,6 +85,16 @@ export class Router {
     this.#members = new Members(members, listening, config.partner)
   }
 
+  /** Takes the secrets of its own cluster from a configuration. Open connections and a hold of the clients go on. */
+  useSecrets(clusters: readonly ClusterRoute[]): void {
+    const own = clusters.find(({ scope }) => scope === this.#config.scope)
+    if (!own) return
+    const { username = '', passwords = [] } = own.credentials ?? {}
+    const headers = passwords.map((password) => `Basic ${Buffer.from(`${username}:${password}`).toString('base64')}`)
+    this.#authorizations.splice(0, this.#authorizations.length, ...headers)
+    this.#keyPassword = own.tls.keyPassword
+  }
+
   /** Tells the members that this router is being removed on purpose. It goes on routing clients until it exits. */
   signOff(): void {
     this.#isLeaving = true
@@ -91,9 +103,12 @@ export class Router {
 
   /** Members that run Patroni announce their stops here, because Patroni cannot tell routers by itself. */
   get announcing(): Announcing {
+    const authorizations = this.#authorizations
     return {
       scope: this.#config.scope,
-      authorization: this.#authorization,
+      get authorization() {
+        return authorizations[0] ?? null
+      },
       announce: async (member, limitMs) => {
         if (this.#route.target?.member !== member) return null
         const answer = await this.#members.announce(member, limitMs)

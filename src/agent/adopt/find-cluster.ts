@@ -4,6 +4,7 @@ import { splitHostPort } from '../../cluster/text/host-port.ts'
 import { isObject, type Json, type JsonObject } from '../../cluster/text/json.ts'
 import { textForm } from '../../cluster/text/values.ts'
 import { VERSION } from '../../cluster/version.ts'
+import { withSecrets } from '../../config/secret-files.ts'
 import { storeConfig, storePrefix } from '../../config/sections/section-store.ts'
 import { parseRaftOptions } from '../../dcs/raft/index.ts'
 import { selectStore } from '../../dcs/select.ts'
@@ -27,7 +28,8 @@ const silent: Log = { debug: say, info: say, warning: say, error: say, critical:
 const deps = { clock: systemClock, random: systemRandom, log: silent }
 
 /** Reads the cluster from the configured DCS, as a client that is no member. Throws if the DCS does not answer. */
-export async function findCluster(document: JsonObject): Promise<FoundCluster> {
+export async function findCluster(written: JsonObject): Promise<FoundCluster> {
+  const document = await withSecrets(written)
   const view = await readStore(document)
   const leader = view.members.find(({ name }) => name === view.leader?.name)
   const of = (url: string | null): { host: string; port: string } => {

@@ -6,6 +6,7 @@ import type { JsonObject } from '../../cluster/text/json.ts'
 import { quoteLiteral } from '../../cluster/text/sql.ts'
 import { textForm } from '../../cluster/text/values.ts'
 import { printGenerated } from '../../config/generated.ts'
+import { withSecrets } from '../../config/secret-files.ts'
 import { validateConfiguration } from '../../config/validation/validate.ts'
 import { withList } from '../../config/yaml/yaml-edit.ts'
 import { isPrivateFolder } from '../../files/own-folder.ts'
@@ -48,9 +49,9 @@ export async function takeStep(step: Step, means: Means): Promise<void> {
     case 'name partners':
       return namePartners(step, owner)
     case 'create roles':
-      return createRoles(document, connectionOf(means))
+      return createRoles(await withSecrets(document), connectionOf(means))
     case 'let roles in':
-      return letIn(step, document, means)
+      return letIn(step, await withSecrets(document), means)
     case 'stop and move aside':
       return moveAside(step, owner)
     case 'start agent':
@@ -229,7 +230,7 @@ async function keepFromBoot(unit: string, owner: ServerOwner): Promise<void> {
 async function dropSlot(slot: string, { cluster, file }: Facts): Promise<void> {
   if (!cluster?.leader) return
   const { host, port } = cluster.leader
-  const { password } = at(file.document, 'postgresql', 'authentication', 'superuser')
+  const { password } = at(await withSecrets(file.document), 'postgresql', 'authentication', 'superuser')
   const user = userOf(file.document, 'superuser')
   const login = { user, password: textForm(password ?? '') }
   const leader = sqlConnector(systemClock).connection({

@@ -95,7 +95,10 @@ export const STORE_KEYS = [
     key_password: 'Password of the key.',
     verify: ['Whether the certificate is verified.', { default: true }],
     set_acls: ['ACLs of new nodes: principal to a list of permissions.', { check: dictionary }],
-    auth_data: ['Credentials, scheme to credential.', { check: dictionary }],
+    auth_data: [
+      'Credentials, scheme to credential. `digest_file` names a file that holds `digest`.',
+      { check: dictionary },
+    ],
   }),
   ...section('exhibitor', 'agent', {
     hosts: ['Where to ask for the ZooKeeper ensemble.', { check: strings, mandatory: true }],

@@ -196,12 +196,16 @@ export function mapping(keys: Readonly<Record<string, Rule>>, anyOf: readonly st
 
 function mappingSchema(keys: Readonly<Record<string, Rule>>, anyOf: readonly string[]): JsonObject {
   const entries = Object.entries(keys)
-  const required = entries.filter(([, key]) => key.mandatory).map(([name]) => name)
+  const mandatory = entries.filter(([, key]) => key.mandatory).map(([name]) => name)
+  // An editor sees the document before a secret has replaced its file, so either key will do.
+  const secret = mandatory.find((name) => `${name}_file` in keys)
+  const required = mandatory.filter((name) => name !== secret)
+  const choices = secret === undefined ? anyOf : [secret, `${secret}_file`]
   return {
     type: 'object',
     properties: Object.fromEntries(entries.map(([name, { check }]) => [name, schemaOf(check)])),
     ...(required.length > 0 ? { required } : {}),
-    ...(anyOf.length > 0 ? { anyOf: anyOf.map((name) => ({ required: [name] })) } : {}),
+    ...(choices.length > 0 ? { anyOf: choices.map((name) => ({ required: [name] })) } : {}),
   }
 }
 

@@ -3,7 +3,7 @@ import { splitHostPort } from '../../cluster/text/host-port.ts'
 import type { Json, JsonObject } from '../../cluster/text/json.ts'
 import { isTruthy, textForm } from '../../cluster/text/values.ts'
 import { at, textAt } from '../document-path.ts'
-import { type LocalConfiguration, locate } from '../local.ts'
+import { asWritten, type LocalConfiguration, locate } from '../local.ts'
 import type { Problem } from '../types.ts'
 import type { World } from './world.ts'
 
@@ -27,8 +27,10 @@ export async function machineWarnings(local: LocalConfiguration, world: World): 
   if (place !== null && !(await world.isWritable(place)))
     add(['postgresql', 'data_dir'], `this user may not write in ${place}`)
   for (const { origin } of local.sources)
-    if (origin.kind === 'file' && holdsPassword(document) && (await world.isReadableByAll(origin.path)))
+    if (origin.kind === 'file' && holdsPassword(asWritten(local)) && (await world.isReadableByAll(origin.path)))
       warnings.push(readable(origin.path))
+  for (const file of new Set(local.secrets?.files.values()))
+    if (await world.isReadableByAll(file)) warnings.push(readable(file))
   for (const [i, partner] of (await silentPartners(document, world)).entries())
     if (partner !== null) add(['raft', 'partner_addrs', String(i)], `${partner} does not answer: is it started yet?`)
   return warnings

@@ -3,7 +3,7 @@ import { isObject } from '../../cluster/text/json.ts'
 import { bootstrapWarnings, effectiveConfig, localWarnings } from '../effective.ts'
 import { readEnvironment } from '../environment.ts'
 import { type ConfigFiles, realFiles } from '../files.ts'
-import { type LocalConfiguration, loadLocal, locate, minimalProblems, printProblem } from '../local.ts'
+import { asWritten, type LocalConfiguration, loadLocal, locate, minimalProblems, printProblem } from '../local.ts'
 import type { Finding } from '../sections/section.ts'
 import { isWitness } from '../sections/section-store.ts'
 import { certificateUses, judgeCertificates, readCertificateFiles } from '../tls/certificates.ts'
@@ -74,7 +74,7 @@ export async function validation(request: ValidationRequest, means: ValidationMe
   const isWrong = issues.length > 0 || others.some((one) => one.severity === 'fatal')
   return {
     exitCode: isWrong ? 1 : 0,
-    stdout: request.print && !isWrong ? printYaml(withBinDir(local.document), { width: 80 }) : '',
+    stdout: request.print && !isWrong ? printYaml(withBinDir(asWritten(local)), { width: 80 }) : '',
     stderr: lines.map((line) => `${line}\n`).join(''),
   }
 }

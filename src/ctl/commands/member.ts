@@ -6,6 +6,7 @@ import { joinHostPort, splitHostPort } from '../../cluster/text/host-port.ts'
 import type { JsonObject } from '../../cluster/text/json.ts'
 import { textAt } from '../../config/document-path.ts'
 import { mergePatch } from '../../config/merge.ts'
+import { secretFilesOf } from '../../config/secret-files.ts'
 import { isWitness } from '../../config/sections/section-store.ts'
 import { printYaml } from '../../config/yaml/yaml-print.ts'
 import { errorText } from '../../postgres/files.ts'
@@ -57,7 +58,7 @@ export default defineCommand({
     const status = await raftStatus(session)
     const facts = {
       own,
-      file: session.config.document,
+      file: session.config.written,
       dynamic: view.config.document,
       running: view.members.map((member) => ({ name: member.name, address: memberHost({ member }) })),
       members: view.members,
@@ -148,6 +149,9 @@ function writeHost(
     [basename(paths.certificate)]: certificate,
     [basename(paths.key)]: key,
   })
+  const secrets = new Set(secretFilesOf(file).values())
+  if (secrets.size > 0)
+    terminal.write(`${host.name} also needs these files, which are not copied: ${[...secrets].join(', ')}\n`)
   const next = isWitness(file)
     ? '; matriarchctl raft status shows it.'
     : ' and copies the primary, unless it has the data already; matriarchctl list shows it. Add it to connection strings, routers and load balancers.'

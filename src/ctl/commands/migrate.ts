@@ -38,7 +38,7 @@ export default defineCommand({
     }
     const next = nextStep(facts, to)
     terminal.write(membersText(cluster, facts.members))
-    if (to === 'patroni') terminal.write(lossesText(view.config?.document ?? {}))
+    if (to === 'patroni') terminal.write(lossesText(view.config?.document ?? {}, session.config.written))
     else terminal.write(await latentFaultsText(session, groups[0], facts.members))
     if (next.kind === 'exchange' && step) {
       await takeStep(session, { cluster, group }, next.member, { to, force })

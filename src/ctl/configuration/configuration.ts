@@ -2,7 +2,7 @@ import { type Json, type JsonObject, sectionOf } from '../../cluster/text/json.t
 import { isTruthy, parseBool, textForm } from '../../cluster/text/values.ts'
 import { readEnvironment } from '../../config/environment.ts'
 import { type ConfigFiles, realFiles } from '../../config/files.ts'
-import { type LocalConfiguration, loadLocal, locate, printProblem } from '../../config/local.ts'
+import { asWritten, type LocalConfiguration, loadLocal, locate, printProblem } from '../../config/local.ts'
 import { USER_KEYS } from '../../config/merged-document.ts'
 import { storeConfig } from '../../config/sections/section-store.ts'
 import { defaultUserOf } from '../../config/system-user.ts'
@@ -70,11 +70,12 @@ export async function loadConfiguration(request: ConfigurationRequest): Promise<
     const [problem] = loaded.problems
     throw new CtlError(problem ? printProblem(problem) : `${path} can not be understood`)
   }
-  const { document } = loaded.local
-  const config = understood(dcsUrl === null ? document : withDcsUrl(document, dcsUrl), request.insecure)
+  const withStore = (document: JsonObject): JsonObject => (dcsUrl === null ? document : withDcsUrl(document, dcsUrl))
+  const config = understood(withStore(loaded.local.document), request.insecure)
   return {
     ...config,
     ...observerOf(request),
+    written: withStore(asWritten(loaded.local)),
     foundFile,
     storeOrigin: dcsUrl === null ? originOf(loaded.local, config.store) : '--dcs-url',
   }
@@ -98,7 +99,10 @@ function notReadable(path: string): CtlError {
   )
 }
 
-function understood(document: JsonObject, insecure: boolean): Omit<CtlConfiguration, 'storeOrigin' | 'foundFile'> {
+function understood(
+  document: JsonObject,
+  insecure: boolean,
+): Omit<CtlConfiguration, 'storeOrigin' | 'foundFile' | 'written'> {
   const ctl = sectionOf(document, 'ctl')
   const restapi = sectionOf(document, 'restapi')
   return {

@@ -38,7 +38,7 @@ export function withDcsUrl(document: JsonObject, url: string): JsonObject {
   // Every DCS section is removed, even one without a URL form, because a leftover one could take precedence over the requested one.
   const others = Object.fromEntries(Object.entries(document).filter(([key]) => !isStoreKind(key)))
   const old = document[scheme]
-  const kept = Object.entries(isObject(old) ? old : {}).filter(([key]) => KEPT.includes(key))
+  const kept = Object.entries(isObject(old) ? old : {}).filter(([key]) => KEPT.includes(key.replace(/_file$/, '')))
   return {
     ...others,
     ...(namespace === null ? {} : { namespace }),

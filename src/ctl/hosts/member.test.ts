@@ -290,3 +290,16 @@ test('member remove warns if the host led last and no member has taken its place
     /unknown whether 192.0.2.13 has commits that the other hosts lack/,
   )
 })
+
+test('member add copies the path of a password and says so, and migrate warns that Patroni ignores it', async () => {
+  const { member, file, made } = cluster()
+  const password_file = join(made.folder, 'raft-password')
+  writeFileSync(password_file, 'planted\n')
+  const own = parse(made.world.files['/db1.yml'] ?? '')
+  made.world.files['/db1.yml'] = JSON.stringify({ ...own, raft: { ...own.raft, password: undefined, password_file } })
+  const { out, err } = await member('add', 'db4=192.0.2.14')
+  assert.ok(out.includes(`db4 also needs these files, which are not copied: ${password_file}\n`), err)
+  assert.equal(file().raft.password_file, password_file)
+  assert.doesNotMatch(JSON.stringify(file()), /planted/)
+  assert.match((await made.run('migrate', '--to', 'patroni')).out, /^Warning: Patroni ignores raft.password_file/m)
+})

@@ -1,6 +1,7 @@
 import { isObject, type JsonObject } from '../../cluster/text/json.ts'
 import { parseBool } from '../../cluster/text/values.ts'
 import { memoryParameters } from '../../config/memory-parameters.ts'
+import { secretFilesOf } from '../../config/secret-files.ts'
 import {
   type Destination,
   differences,
@@ -90,9 +91,15 @@ const LOSSES = {
 }
 
 /** What stops working on the way back to Patroni, a line each. */
-export function lossesText(config: JsonObject): string {
+export function lossesText(config: JsonObject, local: JsonObject): string {
   const losses = Object.entries(LOSSES).flatMap(([section, text]) => (config[section] == null ? [] : [text]))
-  return [...losses, ...memoryLoss(config)].map((text) => `Warning: ${text}\n`).join('')
+  return [...losses, ...memoryLoss(config), ...secretsLoss(local)].map((text) => `Warning: ${text}\n`).join('')
+}
+
+function secretsLoss(local: JsonObject): readonly string[] {
+  const keys = [...secretFilesOf(local).keys()].join(', ')
+  if (keys === '') return []
+  return [`Patroni ignores ${keys}. First put the secrets themselves into each member's file (docs/security.md).`]
 }
 
 /** Warns that Patroni ignores `size_memory`. The computed settings differ by host, so the warning gives a query to run on each server. */

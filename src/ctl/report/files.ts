@@ -29,7 +29,7 @@ export function redactedFiles(
   const mayQuoteAgents = dynamic !== null || (!collected.hasHeardAgent && view === null)
   const files: readonly File[] = [
     ['versions.txt', redaction.text([author, ...[...statuses].map(versionsOf).sort(), ''].join('\n'))],
-    ...(isOwn ? [['settings/local.json', printed(redaction.configuration(config.document))] as const] : []),
+    ...(isOwn ? [['settings/local.json', printed(redaction.configuration(config.written))] as const] : []),
     ...(dynamic ? [['settings/dynamic.json', printed(redaction.configuration(dynamic))] as const] : []),
     ...(mayQuoteAgents ? agentFiles(collected, redaction) : []),
   ]

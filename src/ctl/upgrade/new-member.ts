@@ -54,7 +54,7 @@ export async function writeMemberFile(session: Session, scope: string, options: 
     librarySettings(server),
   ]).finally(() => server.close())
   const { record, config: dynamic } = stored
-  const document = newMemberDocument(config.document, {
+  const document = newMemberDocument(config.written, {
     ...options,
     from: Math.floor(Number(version) / 10_000),
     hashesByMd5: hash === 'md5',

@@ -2,6 +2,7 @@ import { join } from 'node:path'
 import type { Config } from '../../config/types.ts'
 import { withScratchFolder } from '../../files/scratch.ts'
 import type { Log } from '../../ports/log.ts'
+import { passwordPlaces } from '../connection/password-file.ts'
 import type { Commands } from '../tools/command-runner.ts'
 import { toolArguments } from '../tools/tool-options.ts'
 
@@ -22,7 +23,8 @@ export async function runInitdb(config: Config, commands: Commands, log: Log, si
     return code === 0
   }
   if (!superuser.password) return initdb([])
-  return withScratchFolder({ prefix: 'matriarch-initdb-', files: { password: superuser.password } }, (folder) =>
-    initdb([`--pwfile=${join(folder, 'password')}`]),
+  return withScratchFolder(
+    { prefix: 'matriarch-initdb-', files: { password: superuser.password }, places: passwordPlaces(config) },
+    (folder) => initdb([`--pwfile=${join(folder, 'password')}`]),
   )
 }

@@ -122,3 +122,8 @@ test('a tool and a standby get their passwords although the temporary directory 
   assert.ok(log.lines[0]?.endsWith(`no space left on device, write '${pgpass}'`), log.lines[0])
   await rm(file.path)
 })
+
+test("with pgpass in /run, a tool's password file is in memory too", async () => {
+  const file = new PasswordFile(() => ({ postgresql: { pgpass: '/run/postgresql/pgpass' } }) as Config, recordedLog())
+  assert.match(await file.lend({ password: 'p' }, async (env) => env['PGPASSFILE'] ?? ''), /^\/dev\/shm\//)
+})

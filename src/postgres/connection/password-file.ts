@@ -56,7 +56,7 @@ export class PasswordFile {
       // passwords are never written into an existing file.
       if (!(isFull || error instanceof ForeignFileError || errorCode(error) === 'EBUSY')) throw error
       const name = `pgpass-${createHash('sha256').update(configured).digest('hex').slice(0, 16)}`
-      const path = await inFirstPlace(scratchPlaces(), async (place) => {
+      const path = await inFirstPlace(passwordPlaces(this.#config()), async (place) => {
         const own = await ownPlace(place, name)
         await putFile(own.path, text(lines), 0o600)
         return own.path
@@ -81,7 +81,7 @@ export class PasswordFile {
     // temporary service file.
     const service = sslpassword ? ['[matriarch]', `sslpassword=${sslpassword}`] : []
     const files = { pgpass: text(lines), service: text(service) }
-    const places = [...scratchPlaces(), dirname(this.path)]
+    const places = [...passwordPlaces(this.#config()), dirname(this.path)]
     return withScratchFolder({ prefix: 'pgpass-', files, places }, (folder) =>
       use({
         ...(lines.length > 0 ? { PGPASSFILE: join(folder, 'pgpass') } : {}),
@@ -89,6 +89,11 @@ export class PasswordFile {
       }),
     )
   }
+}
+
+/** The places for other files with a password. A DBA who keeps `pgpass` in memory wants none on a disk, where the temporary directory may be. */
+export function passwordPlaces({ postgresql }: Config): readonly string[] {
+  return /^\/(run|var\/run|dev\/shm)\//.test(postgresql.pgpass) ? ['/dev/shm', ...scratchPlaces()] : scratchPlaces()
 }
 
 /**

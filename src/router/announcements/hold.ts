@@ -1,6 +1,7 @@
 import { readFile } from 'node:fs/promises'
 import { isObject, type JsonObject } from '../../cluster/text/json.ts'
 import { later } from '../../cluster/time.ts'
+import { readSecrets } from '../../config/secret-files.ts'
 import { parseYaml } from '../../config/yaml/yaml.ts'
 import { createHttpClient } from '../../http/client.ts'
 import { loadTls } from '../../http/tls.ts'
@@ -27,8 +28,17 @@ export async function holdClients(
     say(`${file}: no "scope" and "name" can be read there: clients do not wait`)
     return
   }
+  const secrets = await readSecrets(document, [
+    ['restapi', 'routers', 'password'],
+    ['restapi', 'authentication', 'password'],
+  ])
+  for (const { path, message } of secrets.findings) say(`${file}: ${path.join('.')}: ${message}`)
   const http = createHttpClient(
-    { userAgent: 'matriarch-router', tls: () => loadTls(NO_FILES, 'none'), credentials: credentialsOf(document) },
+    {
+      userAgent: 'matriarch-router',
+      tls: () => loadTls(NO_FILES, 'none'),
+      credentials: credentialsOf(secrets.document),
+    },
     clock,
   )
   const ask = async (router: string): Promise<void> => {

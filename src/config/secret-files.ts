@@ -1,0 +1,127 @@
+/* Replaces keys such as `password_file` by the secrets that their files hold, so that the readers of a configuration know only `password`. */
+import { constants } from 'node:fs'
+import { open, stat } from 'node:fs/promises'
+import { isAbsolute } from 'node:path'
+import type { Json, JsonObject } from '../cluster/text/json.ts'
+import { at, textAt } from './document-path.ts'
+import { whyUnreadable } from './files.ts'
+import { SECRET_PATHS } from './keys/all.ts'
+import { mergePatch } from './merge.ts'
+import type { Finding } from './sections/section.ts'
+
+const BYTES_MAX = 8192
+/** The limit for all files together. A reload waits for them between two cycles, so it has to stay well below `ttl`. */
+const LIMIT_MS = 3000
+
+export interface Secrets {
+  /** The configuration with each secret in place of its file. */
+  readonly document: JsonObject
+  /** The file from which each dotted key was read. */
+  readonly files: ReadonlyMap<string, string>
+  /** After a `fatal` finding the document lacks a secret, and must not be used. No finding quotes a file's content. */
+  readonly findings: readonly Finding[]
+}
+
+/**
+ * Reads the file that `KEY_file` names, for each key in `paths`. The document must be a local one: otherwise a client that may change the
+ * dynamic configuration could make the agent send any file to a server as a password.
+ */
+export async function readSecrets(
+  written: JsonObject,
+  paths: readonly (readonly string[])[] = SECRET_PATHS,
+  read: (file: string) => Promise<Buffer> = readStart,
+): Promise<Secrets> {
+  let document = written
+  const files = new Map<string, string>()
+  const findings: Finding[] = []
+  const deadline = performance.now() + LIMIT_MS
+  for (const secret of paths) {
+    const key = secret.at(-1)
+    const path = secret.with(-1, `${key}_file`)
+    const file = at(written, path)
+    if (file === undefined) continue
+    document = withValue(document, path, null)
+    // Both keys are no error, because a variable has to override the file, and entrypoints of containers set the one from the other.
+    if ((at(written, secret) ?? '') !== '') {
+      findings.push({
+        severity: 'warning',
+        path,
+        message: `is not read, because ${key} is set too: remove one of them`,
+      })
+      continue
+    }
+    if (typeof file !== 'string' || !isAbsolute(file)) {
+      findings.push({ severity: 'fatal', path, message: NO_PATH })
+      continue
+    }
+    try {
+      document = withValue(document, secret, secretIn(await readBefore(deadline, file, read)))
+      files.set(secret.join('.'), file)
+    } catch (error) {
+      const reason = error instanceof Unusable ? error.message : whyUnreadable(error)
+      findings.push({ severity: 'fatal', path, message: `${file}: ${reason}` })
+      // The other files are probably on the same file system.
+      if (unfinished.has(file)) break
+    }
+  }
+  return { document, files, findings }
+}
+
+/** The files of secrets that a member's configuration names, by their dotted keys. */
+export function secretFilesOf(written: JsonObject): ReadonlyMap<string, string> {
+  const keys = SECRET_PATHS.map((path) => `${path.join('.')}_file`)
+  return new Map(keys.map((key) => [key, textAt(written, key.split('.'))] as const).filter(([, file]) => file !== ''))
+}
+
+/** For commands that parse a member's file themselves. @throws if a secret cannot be read */
+export async function withSecrets(written: JsonObject): Promise<JsonObject> {
+  const { document, findings } = await readSecrets(written)
+  const fatal = findings.find(({ severity }) => severity === 'fatal')
+  if (fatal) throw new Error(`${fatal.path.join('.')}: ${fatal.message}`)
+  return document
+}
+
+/**
+ * The agent and `matriarchctl` read one configuration in different directories and environments, so only an absolute path means the same to both.
+ * The value is not shown, because it may be the password itself.
+ */
+const NO_PATH = 'expected an absolute path without variables, such as /run/credentials/matriarch.service/NAME'
+
+class Unusable extends Error {}
+
+/** A read from a hung file system cannot be cancelled, and blocks one of Node's few I/O threads. So a later reload waits for the same read. */
+const unfinished = new Map<string, Promise<Buffer>>()
+
+function readBefore(deadline: number, file: string, read: (file: string) => Promise<Buffer>): Promise<Buffer> {
+  const reading = unfinished.get(file) ?? read(file).finally(() => unfinished.delete(file))
+  unfinished.set(file, reading)
+  return new Promise((resolve, reject) => {
+    const giveUp = (): void => reject(new Unusable(`was not read within ${LIMIT_MS / 1000} s`))
+    const timer = setTimeout(giveUp, Math.max(0, deadline - performance.now()))
+    reading.finally(() => clearTimeout(timer)).then(resolve, reject)
+  })
+}
+
+/** Reads one byte more than a secret may have. It follows symbolic links, because Kubernetes replaces a mounted Secret by changing one. */
+async function readStart(file: string): Promise<Buffer> {
+  // This is asked first, because merely opening a device can have an effect.
+  if (!(await stat(file)).isFile()) throw new Unusable('is not a regular file')
+  const handle = await open(file, constants.O_RDONLY | constants.O_NONBLOCK)
+  return Buffer.concat(await handle.createReadStream({ end: BYTES_MAX }).toArray())
+}
+
+/** A byte order mark and the line ends after the secret are dropped. Spaces belong to it. */
+function secretIn(bytes: Buffer): string {
+  if (bytes.length > BYTES_MAX) throw new Unusable(`is larger than ${BYTES_MAX} bytes: expected only the secret`)
+  const text = new TextDecoder('utf-8', { fatal: true }).decode(bytes)
+  if (text.trim() === '') throw new Unusable('is empty')
+  const [secret = '', ...rest] = text.split(/[\r\n]/)
+  if (rest.some((line) => line !== '')) throw new Unusable('has more than one line: expected only the secret')
+  if (/(?!\t)\p{Cc}/u.test(secret)) throw new Unusable('has a control character: expected text in UTF-8')
+  return secret
+}
+
+/** `null` removes the key. */
+function withValue(document: JsonObject, [first = '', ...rest]: readonly string[], value: Json): JsonObject {
+  return mergePatch(document, { [first]: rest.reduceRight<Json>((inner, key) => ({ [key]: inner }), value) })
+}
