@@ -28,7 +28,11 @@ export const COMMANDS: Readonly<Record<string, CommandEntry>> = {
     load: () => import('./commands/demote-cluster.ts'),
   },
   doctor: { summary: 'Check what would spoil a failover or a restore', load: () => import('./commands/doctor.ts') },
-  drill: { summary: 'Measure the outage and the lost commits of a fault', load: () => import('./commands/drill.ts') },
+  drill: {
+    summary: 'Measure the outage and the lost commits of a fault',
+    takesRouterFile: true,
+    load: () => import('./commands/drill.ts'),
+  },
   dsn: { summary: 'Print the host and port of a member', load: () => import('./commands/dsn.ts') },
   'edit-config': { summary: 'Change the dynamic configuration', load: () => import('./commands/edit-config.ts') },
   failover: { summary: 'Promote a replica in an emergency', load: () => import('./commands/failover.ts') },
@@ -56,7 +60,11 @@ export const COMMANDS: Readonly<Record<string, CommandEntry>> = {
   restore: { summary: 'Point-in-time recovery (PITR) of a cluster', load: () => import('./commands/restore.ts') },
   resume: { summary: 'End a pause: turn automatic failover on again', load: () => import('./commands/resume.ts') },
   'show-config': { summary: 'Print the dynamic configuration', load: () => import('./commands/show-config.ts') },
-  status: { summary: 'Show whether clients can write, and what to do', load: () => import('./commands/status.ts') },
+  status: {
+    summary: 'Show whether clients can write, and what to do',
+    takesRouterFile: true,
+    load: () => import('./commands/status.ts'),
+  },
   'swap-clusters': {
     summary: 'Swap a primary cluster and its standby cluster',
     load: () => import('./commands/swap-clusters.ts'),
@@ -71,5 +79,5 @@ export const COMMANDS: Readonly<Record<string, CommandEntry>> = {
     summary: 'Print the versions of this tool and of the members',
     load: () => import('./commands/version.ts'),
   },
-  why: { summary: 'Explain the last incident', load: () => import('./commands/why.ts') },
+  why: { summary: 'Explain the last incident', takesRouterFile: true, load: () => import('./commands/why.ts') },
 }

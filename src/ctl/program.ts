@@ -1,5 +1,7 @@
 import type { ConfigFiles } from '../config/files.ts'
 import type { Log } from '../ports/log.ts'
+import { withRouterFile } from './application-host/configuration.ts'
+import { relayedStores } from './application-host/relayed-store.ts'
 import { commandHelp, programHelp, usageLine } from './cli/help.ts'
 import { flag, text } from './cli/options.ts'
 import { parseOptions, readArguments } from './cli/parse.ts'
@@ -65,9 +67,13 @@ export async function runProgram(world: World, argv: readonly string[]): Promise
       terminal.write(commandHelp(usage, command.description, command.options))
       return 0
     }
+    const args = readArguments(command.arguments, given.operands)
+    const cluster = typeof args['cluster'] === 'string' ? args['cluster'] : null
+    const used = entry.takesRouterFile ? await withRouterFile(config, { ...options, ...world }, cluster) : config
+    place = { ...place, foundFile: used.foundFile }
     let failed = false
     let exitCode = 0
-    const session = openSession(world, config, options.insecure, {
+    const session = openSession(world, used, options.insecure, {
       noteFailure: () => {
         failed = true
       },
@@ -75,7 +81,7 @@ export async function runProgram(world: World, argv: readonly string[]): Promise
         exitCode = code
       },
     })
-    await command.runWith(session, readArguments(command.arguments, given.operands), given.options)
+    await command.runWith(session, args, given.options)
     return failed && options.strict ? REFUSED : exitCode
   } catch (error) {
     return reportError(world, place, error)
@@ -134,6 +140,8 @@ function openSession(
     },
     // The clients are opened on first use, because `version` runs without any DCS.
     get stores() {
+      const { router, scope, agentUrls } = config
+      if (router && scope !== null) stores ??= relayedStores(this, { scope, agentUrls })
       if (!stores) log.debug(`The DCS is ${config.store.kind ?? 'not configured'}, named by ${config.storeOrigin}`)
       stores ??= world.stores(config, log)
       return stores

@@ -49,6 +49,13 @@ export interface CtlSettings {
   readonly written: JsonObject
   /** The member whose configuration file this is, or `null` if the file is only for the tool. */
   readonly member: LocalMember | null
+  /** Set if the configuration is the file of `matriarch router`. The tool then has no DCS, and no right to change the cluster. */
+  readonly router?: RouterHost
+}
+
+export interface RouterHost {
+  /** The CA with which PgBouncer verifies the members' PostgreSQL. */
+  readonly serverCa: string | null
 }
 
 export interface LocalMember {

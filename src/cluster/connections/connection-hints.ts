@@ -2,7 +2,8 @@
 const HINTS: readonly (readonly [found: RegExp, hint: string | ((section: string) => string)])[] = [
   [
     /self[- ]signed certificate|unable to get (local )?issuer|unable to verify the first certificate/i,
-    (section) => `set cacert in the section ${section} to the authority that signed its certificate`,
+    (section) =>
+      `set ${section === 'tls' ? 'ca' : 'cacert'} in the section ${section} to the authority that signed its certificate`,
   ],
   [/altnames|certificate is not valid for/i, 'its certificate is for another name'],
   [/certificate has expired/i, 'its certificate has to be renewed'],
@@ -28,7 +29,7 @@ const HINTS: readonly (readonly [found: RegExp, hint: string | ((section: string
 
 /**
  * Appends advice to the reason, if there is any for it.
- * @param section the section of the configuration file for this connection, such as `etcd3`, or the words `of the store`
+ * @param section the section of the configuration file for this connection, such as `etcd3` or the router's `tls`, or the words `of the store`
  */
 export function withHint(reason: string, section: string): string {
   const hint = HINTS.find(([found]) => found.test(reason))?.[1]

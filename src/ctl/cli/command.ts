@@ -4,6 +4,8 @@ import type { Argument, Option } from './options.ts'
 export interface CommandEntry {
   /** The line in the list of commands. */
   readonly summary: string
+  /** The command also works on an application's host, with the file of `matriarch router`. */
+  readonly takesRouterFile?: true
   /** Only the command that runs is loaded. */
   load(): Promise<{ readonly default: AnyCommand }>
 }

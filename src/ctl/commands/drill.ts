@@ -1,8 +1,10 @@
 import { lockOwner } from '../../cluster/keys/view.ts'
 import { syncMode } from '../../cluster/settings/settings.ts'
+import { unseenField } from '../application-host/unseen.ts'
 import { defineCommand } from '../cli/command.ts'
 import { optional } from '../cli/options.ts'
 import { clusterName, groupOrConfigured, readSnapshot } from '../dcs/reading.ts'
+import { asApplication } from '../drill/application-login.ts'
 import { check } from '../drill/checker.ts'
 import { Drill, type DrillPlan, refusalOf } from '../drill/drill.ts'
 import { reportPage } from '../drill/page.ts'
@@ -29,12 +31,14 @@ export default defineCommand({
   async run(session, args, options) {
     const { terminal, tools } = session
     checkOptions(options)
-    const logins = loginsOf(session, options)
+    const { router } = session.config
+    const given = loginsOf(session, options)
     const place = { cluster: clusterName(session, args.cluster), group: groupOrConfigured(session, options.group) }
     const [group] = (await readSnapshot(session, place.cluster, place.group)).groups
     if (group.settings.standbyCluster)
       throw new CtlError(`${place.cluster} is a standby cluster, which takes no commits`)
     const primary = lockOwner(group.view)
+    const logins = router && primary !== null ? await asApplication(session, given, router) : given
     const server = serversOf(group, logins.member).get(primary ?? '')
     if (primary === null || !server) throw new CtlError(`${place.cluster} has no leader on which to create a table`)
     const { state } = await askAgents(session, place.cluster, place.group)
@@ -46,9 +50,10 @@ export default defineCommand({
     const [synchronousCommit, leftovers] = survey[0] ?? []
     if (leftovers)
       session.log.warning(`Another drill runs, or was killed. In the second case, run: DROP TABLE ${leftovers}`)
-    const candidate = options.switchover ? await fitCandidate(session, group, null, null) : null
-    const table = new DrillTable(session, Math.floor(session.random.next() * 2 ** 48).toString(36))
-    const plan = { place, group, primary, candidate, logins, table, options }
+    const fault = options.switchover && !router ? 'switchover' : options.fault === null ? 'manual' : 'command'
+    const candidate = fault === 'switchover' ? await fitCandidate(session, group, null, null) : null
+    const table = new DrillTable(session, Math.floor(session.random.next() * 2 ** 48).toString(36), logins.schema)
+    const plan: DrillPlan = { place, group, primary, fault, candidate, logins, table, options }
     await agree(session, plan)
     // The file is created now, so that a path that cannot be written fails the command before it causes the fault.
     if (options.html !== null) await tools.writeFile(options.html, '')
@@ -61,7 +66,7 @@ export default defineCommand({
         cluster: place.cluster,
         version: session.version,
         durationMs: Math.round(recording.endedAt),
-        fault: options.switchover ? 'switchover' : options.fault === null ? 'manual' : 'command',
+        fault,
         ...run,
         replication: mode === 'off' ? 'asynchronous' : mode === 'quorum' ? 'quorum' : 'synchronous',
         synchronousCommit: synchronousCommit ?? 'unknown',
@@ -73,6 +78,7 @@ export default defineCommand({
             ? { member: final.member, unreadBecause: null }
             : { member: null, unreadBecause: final.reason },
         limits: { outageMs: options.maxOutageMs, lost: options.maxLost, recoveryMs: options.maxRecoveryMs },
+        ...unseenField(session),
       } as const
       const report = reportOf(circumstances, check(recording))
       session.exitWith(EXIT_CODES[report.result])
@@ -93,7 +99,7 @@ async function agree(
 ): Promise<void> {
   const repair = options.repair === null ? '' : ', and later your repair command'
   const action = options.switchover
-    ? `Then it makes a switchover away from ${primary}, which ends the sessions of your applications.`
+    ? config.router ? `The router's file gives no right to change the cluster, so the drill then asks you to make the switchover on a member. The primary is ${primary}.` : `Then it makes a switchover away from ${primary}, which ends the sessions of your applications.`
     : options.fault === null
       ? `It causes no fault, and waits for yours. The primary is ${primary}.`
       : `Then it runs your fault command${repair}. The primary is ${primary}.`

@@ -6,6 +6,7 @@ import { isAboutDivergedCommits, withUnacknowledged } from '../../diagnostics/st
 import { EXIT, exitCode } from '../../diagnostics/status/exit-code.ts'
 import type { ClusterState } from '../../diagnostics/status/state.ts'
 import { isAsIntended } from '../../diagnostics/status/verdict-codes.ts'
+import { unseenField, unseenText } from '../application-host/unseen.ts'
 import { defineCommand } from '../cli/command.ts'
 import { flag, integer, optional } from '../cli/options.ts'
 import { clusterName, groupOrConfigured } from '../dcs/reading.ts'
@@ -42,7 +43,7 @@ export default defineCommand({
       if (told === null) {
         session.exitWith(EXIT.unknown)
         // The Raft port is asked too, because a witness, and an agent in its first seconds, answer only there.
-        return unknownText(name, failed, await raftTrouble(session), options.json)
+        return unknownText(session, name, failed, await raftTrouble(session), options.json)
       }
       // The journals are read again only when something has changed, not at each refresh of `--watch`.
       const of = `${told.verdict.code} ${told.lockOwner} ${told.problems.length}`
@@ -55,16 +56,23 @@ export default defineCommand({
       )
       session.exitWith(exitCode(state))
       const extent = group === null ? '' : `This is Citus group ${group}; --group shows another.\n`
-      if (!options.json) return statusScreen(state, last, session.terminal.width) + extent
-      return `${JSON.stringify({ ...state, last: last && storyDocument(last) }, null, 2)}\n`
+      if (!options.json) return statusScreen(state, last, session.terminal.width) + extent + unseenText(session)
+      return `${JSON.stringify({ ...state, last: last && storyDocument(last), ...unseenField(session) }, null, 2)}\n`
     }
     await watched(session, options, render, { clears: true })
   },
 })
 
-function unknownText(scope: string, unasked: readonly string[], raft: RaftTrouble | null, asJson: boolean): string {
+function unknownText(
+  session: Session,
+  scope: string,
+  unasked: readonly string[],
+  raft: RaftTrouble | null,
+  asJson: boolean,
+): string {
   const failed = raft ? [...unasked, raft.text] : unasked
-  if (asJson) return `${JSON.stringify({ scope, verdict: { code: 'not-known' }, failed }, null, 2)}\n`
+  if (asJson)
+    return `${JSON.stringify({ scope, verdict: { code: 'not-known' }, failed, ...unseenField(session) }, null, 2)}\n`
   // The verdict is not NO PRIMARY, because a primary may run among the Raft voters that this agent cannot reach.
   if (raft?.waitingAgent)
     return `${scope}: NOT KNOWN. The agent at ${raft.waitingAgent} runs, and waits for its Raft group.
@@ -75,7 +83,7 @@ ${unasked.map((one) => `  ${one}\n`).join('')}`
   return `${lines.join('\n')}
 PostgreSQL may run without its agent. On the host of a member: systemctl status matriarch
 To ask another member, run this on its host, or name its configuration file with -c.
-`
+${unseenText(session)}`
 }
 
 async function storiesOf(session: Session, { members, problems, at }: ClusterState): Promise<readonly Story[]> {

@@ -5,6 +5,7 @@ import { mergedEvents } from '../../diagnostics/incidents/events.ts'
 import { storyDocument, storyText, storyTitle } from '../../diagnostics/incidents/print.ts'
 import { findStories, isOvertaken, lastThatMatters, overtakenWords } from '../../diagnostics/incidents/stories.ts'
 import type { Story } from '../../diagnostics/incidents/story.ts'
+import { unseenField, unseenText } from '../application-host/unseen.ts'
 import { defineCommand } from '../cli/command.ts'
 import { flag, integer, optional, text } from '../cli/options.ts'
 import { clusterName, groupOrConfigured, readSnapshotOrMembers } from '../dcs/reading.ts'
@@ -57,6 +58,7 @@ export default defineCommand({
         cluster: name,
         stories: stories.map(storyDocument),
         unanswered: silent.map((one) => ({ ...one })),
+        ...unseenField(session),
       }
       terminal.write(`${JSON.stringify(JSON.parse(printJson(document)), null, 2)}\n`)
       return
@@ -84,6 +86,7 @@ export default defineCommand({
           .map((one) => `  ${storyTitle(one)}\n`)
           .join('')}`,
       )
+    terminal.write(unseenText(session))
   },
 })
 

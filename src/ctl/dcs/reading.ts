@@ -3,6 +3,7 @@ import { type ClusterView, EMPTY_VIEW } from '../../cluster/keys/view.ts'
 import { later } from '../../cluster/time.ts'
 import type { Budget } from '../../ports/clock.ts'
 import type { StoreOutcome } from '../../ports/dcs.ts'
+import { isRouterFile } from '../application-host/router-file.ts'
 import { CtlError } from '../errors.ts'
 import { ownAgents } from '../members/own-agents.ts'
 import type { ClusterStore, Session } from '../session.ts'
@@ -23,12 +24,16 @@ export function clusterName(session: Session, given: string | null): string {
 }
 
 function noCluster({ config, program }: Session): string {
+  if (isRouterFile(config.document))
+    return "Only status, why and drill work with the router's file: run this command on a member"
   if (config.foundFile !== null) return `No cluster was named, and ${config.foundFile} has no scope`
   return `No cluster was named: name the configuration file of an agent (${program} -c FILE ...), which says its cluster and its DCS`
 }
 
 /** The group to work on, for commands whose `--group` defaults to the configured one (spec ctl.md 2.5). */
 export function groupOrConfigured(session: Session, given: number | null): number | null {
+  if (given !== null && session.config.router)
+    throw new CtlError("The router's file leads to one Citus group only: use --group on a member")
   return given ?? session.config.citus?.group ?? null
 }
 

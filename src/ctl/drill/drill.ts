@@ -1,5 +1,6 @@
 import { isNofailover } from '../../cluster/keys/tags.ts'
 import { type ClusterView, lockOwner, memberNamed } from '../../cluster/keys/view.ts'
+import { commandLine } from '../../diagnostics/status/command-line.ts'
 import { aborted, pollUntil, withBudget } from '../../ports/clock.ts'
 import type { Place } from '../dcs/reading.ts'
 import type { Group } from '../dcs/snapshot.ts'
@@ -35,6 +36,8 @@ export interface DrillPlan {
   readonly place: Place
   readonly group: Group
   readonly primary: string
+  /** Who causes the fault. A switchover is `manual` too if the drill has no right to request it. */
+  readonly fault: Circumstances['fault']
   /** The candidate of a switchover, or `null` if the cluster chooses. */
   readonly candidate: string | null
   readonly logins: Logins
@@ -158,15 +161,19 @@ export class Drill {
       const problem = last?.kind === 'standby' ? 'it does not replay new commits' : 'no commit succeeds'
       return [`${target ?? '--via'}: ${last && 'error' in last ? last.error : problem}.`]
     })
-    if (reasons.length > 0 && !options.allowUnhealthy) throw refusalOf(reasons)
-    return reasons
+    if (reasons.length === 0 || options.allowUnhealthy) return reasons
+    if (reasons.length > 1 || !failing.includes(null)) throw refusalOf(reasons)
+    throw new CtlError(
+      `The members work, but not ${reasons.join(' ')} If only the application's host can use that address, run the drill there, with the router's file`,
+    )
   }
 
   /** @returns whether the cluster has healed */
   async #exercise(signal: AbortSignal): Promise<boolean> {
     const { switchover, fault } = this.#plan.options
     const isDisturbed = this.#disturbance()
-    if (switchover) await this.#switchOver(signal)
+    if (this.#plan.fault === 'switchover') await this.#switchOver(signal)
+    else if (switchover) await this.#awaitSwitchover(signal)
     else if (fault !== null) await this.#faultAndRepair(fault, isDisturbed, signal)
     else {
       this.#tell('The clients are writing. Cause the fault now, and repair it after the failover.')
@@ -189,6 +196,14 @@ export class Drill {
       read = attempts.length
       return isSeen
     }
+  }
+
+  /** Waits for another leader, and not for any disturbance, so that a passing error does not end the drill before the switchover. */
+  async #awaitSwitchover(signal: AbortSignal): Promise<void> {
+    const { place, primary } = this.#plan
+    const command = commandLine`matriarchctl switchover ${place.cluster} --force`
+    this.#tell(`The clients are writing. Make the switchover now, on a member: ${command}`)
+    await this.#until('Waiting for your switchover', signal, () => (lockOwner(this.#watch.view) ?? primary) !== primary)
   }
 
   async #switchOver(signal: AbortSignal): Promise<void> {

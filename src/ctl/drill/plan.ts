@@ -29,7 +29,10 @@ const duration = (name: string, help: string): Option<number | null> => notNegat
 
 export const DRILL_OPTIONS = {
   group: integer('--group', 'Citus group'),
-  switchover: flag('--switchover', 'Make a switchover as the fault'),
+  switchover: flag(
+    '--switchover',
+    "Make a switchover as the fault; with the router's file, wait for one from a member",
+  ),
   fault: text(
     '--fault',
     'A shell command that causes the fault; it gets DRILL_PRIMARY and DRILL_PRIMARY_HOST',
@@ -62,6 +65,8 @@ export type DrillOptions = Given<typeof DRILL_OPTIONS>
 export interface Logins {
   /** The login at each member, without its address. */
   readonly member: Keywords
+  /** The schema for the drill's table. */
+  readonly schema: string
   readonly application: {
     readonly label: string
     /** The application's role, if it is not the drill's own. */
@@ -87,9 +92,14 @@ export function loginsOf({ config, tools }: Pick<Session, 'config' | 'tools'>, o
     )
   if (via && ('password' in via || 'sslpassword' in via))
     throw new UsageError('--via must have no password, because the process list shows it. Use PGPASSWORD or ~/.pgpass')
-  const dbname = options.database ?? via?.['dbname'] ?? 'postgres'
-  const { member } = config
-  const user = options.username ?? member?.superuser ?? tools.env('PGUSER') ?? 'postgres'
+  const { member, router } = config
+  const named = options.username ?? (router ? via?.['user'] : member?.superuser) ?? tools.env('PGUSER')
+  if (router && named === null)
+    throw new UsageError(
+      "The router's file has no login for PostgreSQL. Give that of the application: --via 'host=127.0.0.1 port=6432 user=shop dbname=shop'",
+    )
+  const user = named ?? 'postgres'
+  const dbname = options.database ?? via?.['dbname'] ?? (router ? (tools.env('PGDATABASE') ?? user) : 'postgres')
   const secrets =
     member?.superuser === user
       ? { ...member.security, ...(member.password === null ? {} : { password: member.password }) }
@@ -98,7 +108,7 @@ export function loginsOf({ config, tools }: Pick<Session, 'config' | 'tools'>, o
   // Only `search_path` and `client_min_messages` are overridden, so that the drill otherwise commits as an application does. A higher
   // `client_min_messages` would hide the warning that a wait for a synchronous standby was cancelled.
   const direct = { ...login, options: '-c search_path=pg_catalog -c client_min_messages=warning' }
-  if (!via) return { member: direct, application: null }
+  if (!via) return { member: direct, schema: 'public', application: null }
   // A `--via` without a user of its own gets the drill's login. Another user must not inherit that login's password or certificate.
   const role = via['user'] !== undefined && via['user'] !== user ? via['user'] : null
   const base = role === null ? login : { dbname, application_name: login.application_name }
@@ -109,6 +119,7 @@ export function loginsOf({ config, tools }: Pick<Session, 'config' | 'tools'>, o
   const label = places.map(({ host, port }) => `${host}:${port}`).join(', ')
   return {
     member: direct,
+    schema: 'public',
     application: { label, role, addresses: places.map((place) => ({ ...base, ...via, ...place })) },
   }
 }

@@ -30,6 +30,8 @@ export interface Circumstances {
   readonly finalRows: { readonly member: string | null; readonly unreadBecause: string | null }
   readonly events: readonly DrillEvent[]
   readonly limits: Limits
+  /** What the drill could not see, if it ran with the router's file. */
+  readonly unseen?: string
 }
 
 export interface Verdict {

@@ -23,9 +23,9 @@ export class DrillTable {
   readonly #commits: string
 
   /** @param id the unique part of the table's name: letters and digits that no other drill uses */
-  constructor(link: Link, id: string) {
+  constructor(link: Link, id: string, schema = 'public') {
     this.#link = link
-    this.name = `public.${TABLE_PREFIX}${id}`
+    this.name = `${schema}.${TABLE_PREFIX}${id}`
     this.#commits = `pg_catalog.pg_locks WHERE relation = '${this.name}'::pg_catalog.regclass::pg_catalog.oid AND mode = 'RowExclusiveLock'
       AND database = (SELECT oid FROM pg_catalog.pg_database WHERE datname = pg_catalog.current_database())`
   }

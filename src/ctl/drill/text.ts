@@ -54,6 +54,7 @@ export function figures(report: Report): readonly (readonly [string, string])[] 
       forecast ? (forecast.text ?? 'status gave none') : 'none, because status needs a Matriarch agent or --observer',
     ],
     ['Unhealthy before', report.unhealthyAtStart.join(' ')],
+    ['Not seen', report.unseen ?? null],
   ]
   return rows.flatMap(([label, text]) => (text ? [[label, text] as const] : []))
 }

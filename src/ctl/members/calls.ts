@@ -41,12 +41,14 @@ function addressee({ name, member, group }: Called): Addressee {
 
 /** Like `callMember`, but for any address, and without a progress display. */
 export async function callAt(
-  { members }: Session,
+  { members, config }: Session,
   apiUrl: string,
   call: Omit<MemberCall, 'body'> & Partial<Pick<MemberCall, 'body'>>,
 ): Promise<MemberAnswer> {
   const answer = await members.call(apiUrl, { body: null, ...call })
-  return answer.kind === 'answered' ? answer : { ...answer, reason: withHint(answer.reason, 'ctl') }
+  return answer.kind === 'answered'
+    ? answer
+    : { ...answer, reason: withHint(answer.reason, config.router ? 'tls' : 'ctl') }
 }
 
 /** Returns the message in a server's answer. Some refusals come as an HTML page, of which only one line matters. */

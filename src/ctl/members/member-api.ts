@@ -16,8 +16,13 @@ const TRIES = 3
 const HARMLESS_TWICE: readonly MemberCall['method'][] = ['GET', 'DELETE']
 const REDIRECTS = [301, 302, 303, 307, 308]
 
+interface Access extends RestAccess {
+  /** The router checks a member's certificate against its CA, but not the name in it. With the router's file, the tool does the same. */
+  readonly asRouter?: boolean
+}
+
 /** REST servers of members over HTTP (spec ctl.md 2.6). */
-export function httpMemberApi(access: RestAccess, clock: Clock, version: string, signal: AbortSignal): MemberApi {
+export function httpMemberApi(access: Access, clock: Clock, version: string, signal: AbortSignal): MemberApi {
   let client: HttpClient | null = null
   const opened = (): HttpClient => {
     client ??= createHttpClient(
@@ -78,8 +83,9 @@ function endpointUrl(apiUrl: string, endpoint: string | null): URL | null {
 }
 
 /** With a client certificate, the server's chain is verified even with `--insecure` (spec ctl.md 2.6). */
-function tlsFor({ certfile, keyfile, keyfilePassword, cacert, insecure }: RestAccess): TlsOutcome {
+function tlsFor({ certfile, keyfile, keyfilePassword, cacert, insecure, asRouter }: Access): TlsOutcome {
   const files = { cacert, cert: certfile, key: keyfile, keyPassword: keyfilePassword }
+  if (asRouter) return loadTls(files, insecure ? 'none' : 'chain')
   return loadTls(files, !insecure ? 'full' : certfile === null ? 'none' : 'chain')
 }
 

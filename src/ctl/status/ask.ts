@@ -55,7 +55,8 @@ export async function askAgents(session: Session, cluster: string, group: number
   }
   const all = Promise.all([
     ...ownAgents(session, cluster, group).map(ask),
-    storedUrls(session, cluster, group, failed).then((urls) => Promise.all(urls.map(ask))),
+    // With the router's file the DCS is read through the same agents, whose failures would be listed twice.
+    storedUrls(session, cluster, group, session.config.router ? [] : failed).then((urls) => Promise.all(urls.map(ask))),
   ])
   await Promise.race([decided, all])
   const [best] = told.sort((a, b) => heard(b) - heard(a) || a.storeHeardMsAgo - b.storeHeardMsAgo)

@@ -1,0 +1,108 @@
+// On an application's host, the members' `GET /cluster` and `GET /config` stand in for the DCS. Patroni's members answer them too.
+import { parseMember } from '../../cluster/keys/member.ts'
+import { version } from '../../cluster/keys/stored.ts'
+import { NO_SYNC } from '../../cluster/keys/sync-state.ts'
+import { type ClusterView, EMPTY_VIEW } from '../../cluster/keys/view.ts'
+import { isObject, type Json, type JsonObject, parseJson, printJson } from '../../cluster/text/json.ts'
+import { textForm } from '../../cluster/text/values.ts'
+import { aborted, type Budget, inTime } from '../../ports/clock.ts'
+import type { StoreOutcome } from '../../ports/dcs.ts'
+import { CtlError } from '../errors.ts'
+import type { Session, Stores } from '../session.ts'
+import type { Site } from './router-file.ts'
+
+/** After the first answer, the other members get this long for theirs. So a lost host delays no read by more. */
+const OTHERS_MS = 250
+/** The members do not tell the versions of keys, which only a write would need. */
+const NO_VERSION = version('0')
+
+type Link = Pick<Session, 'members' | 'clock'>
+
+/** A read-only DCS for one cluster. It learns the addresses of further members from the answers. */
+export function relayedStores(link: Link, { scope, agentUrls }: Site): Stores {
+  const origins = new Set(agentUrls.map((url) => new URL(url).origin))
+  const load = async (budget: Budget): Promise<StoreOutcome<ClusterView>> => {
+    const outcome = await readThrough(link, { scope, agentUrls: [...origins] }, budget)
+    for (const { data } of outcome.kind === 'done' ? outcome.value.members : [])
+      if (data.apiUrl !== null && URL.canParse(data.apiUrl)) origins.add(new URL(data.apiUrl).origin)
+    return outcome
+  }
+  const refuse = (): Promise<never> => Promise.reject(new CtlError("The router's file gives no access to the DCS"))
+  return {
+    description: 'the DCS (read through the members)',
+    section: 'tls',
+    clusters: async () => [scope],
+    open: async () => ({
+      load,
+      loadGroups: refuse,
+      writeFailover: refuse,
+      writeConfig: refuse,
+      writeInitialize: refuse,
+      deleteSync: refuse,
+      deleteCluster: refuse,
+    }),
+  }
+}
+
+/** Asks all members. A member that is cut off may answer from its cache, so the answer that knows the latest timeline counts. */
+export async function readThrough(link: Link, site: Site, budget: Budget): Promise<StoreOutcome<ClusterView>> {
+  const answers: (ClusterView | string)[] = site.agentUrls.map((url) => `${url}: timed out`)
+  let hear = (): void => {}
+  const heard = new Promise<void>((resolve) => {
+    hear = resolve
+  })
+  const all = Promise.all(
+    site.agentUrls.map(async (url, i) => {
+      answers[i] = await viewFrom(link, url, site.scope, budget)
+      if (typeof answers[i] !== 'string') hear()
+    }),
+  )
+  await Promise.race([all, heard.then(() => inTime(link.clock, OTHERS_MS, all)), aborted(budget.signal)])
+  const timelineOf = ({ members }: ClusterView): number => Math.max(0, ...members.map(({ data }) => data.timeline ?? 0))
+  const [value] = answers.filter((one) => typeof one !== 'string').sort((a, b) => timelineOf(b) - timelineOf(a))
+  if (value) return { kind: 'done', value }
+  return { kind: 'unknown', reason: answers.filter((one) => typeof one === 'string').join('; ') }
+}
+
+/** @returns the reason if this member gives no view */
+async function viewFrom(link: Link, url: string, scope: string, budget: Budget): Promise<ClusterView | string> {
+  const get = async (endpoint: string): Promise<JsonObject | string> => {
+    const limitMs = Math.max(1, budget.deadline - link.clock.now())
+    const answer = await link.members.call(url, { method: 'GET', endpoint, body: null, limitMs })
+    if (answer.kind !== 'answered') return answer.reason
+    const document = answer.status === 200 ? parseJson(answer.body) : null
+    return isObject(document) ? document : `${url}: GET /${endpoint} gave no document (status ${answer.status})`
+  }
+  const [cluster, config] = await Promise.all([get('cluster'), get('config')])
+  if (typeof cluster === 'string') return cluster
+  if (typeof config === 'string') return config
+  const { members, scope: told = scope } = cluster
+  if (told !== scope) return `${url}: it belongs to ${textForm(told)}`
+  if (!Array.isArray(members)) return `${url}: GET /cluster lists no members`
+  return viewOf((members as readonly Json[]).filter(isObject), config)
+}
+
+/** The view has the leader, the members, the synchronous standbys and the settings. It lacks WAL positions, the history and the size of the quorum. */
+function viewOf(rows: readonly JsonObject[], document: JsonObject): ClusterView {
+  const nameOf = (row: JsonObject): string => textForm(row['name'] ?? '')
+  const withRole = (...roles: readonly Json[]): readonly string[] =>
+    rows.filter(({ role = null }) => roles.includes(role)).map(nameOf)
+  const [leader = null] = withRole('leader', 'standby_leader')
+  return {
+    ...EMPTY_VIEW,
+    config: { version: NO_VERSION, valid: true, document },
+    leader: leader === null ? null : { name: leader, version: null, session: null },
+    sync: { ...NO_SYNC, leader, voters: withRole('sync_standby', 'quorum_standby') },
+    members: rows.map((row) => parseMember(nameOf(row), printJson(memberKeyOf(row)), NO_VERSION, null)),
+  }
+}
+
+function memberKeyOf({ host = null, port = null, role, state = null, ...published }: JsonObject): JsonObject {
+  const isReplicating = state === 'streaming' || state === 'in archive recovery'
+  return {
+    ...published,
+    conn_kwargs: { host, port },
+    role: role === 'leader' ? 'primary' : role === 'standby_leader' ? role : 'replica',
+    ...(isReplicating ? { state: 'running', replication_state: state } : { state }),
+  }
+}

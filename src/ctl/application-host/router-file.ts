@@ -1,0 +1,66 @@
+// Reads from the file of `matriarch router` where the members are, and how to verify them. The router's credentials are never read, because every
+// request that is made with this file is one that the members answer without a password.
+import { isObject, type JsonObject } from '../../cluster/text/json.ts'
+import { namesText } from '../../cluster/text/quantities.ts'
+import { Section } from '../../config/sections/section.ts'
+import type { RestAccess } from '../configuration/configuration.ts'
+import { CtlError } from '../errors.ts'
+
+export interface Site {
+  readonly scope: string
+  readonly agentUrls: readonly string[]
+}
+
+export interface RoutedCluster {
+  /** The sites that the user may mean, with the router's own site first. */
+  readonly sites: readonly [Site, ...Site[]]
+  readonly rest: RestAccess
+  readonly serverCa: string | null
+}
+
+export function isRouterFile(document: JsonObject): boolean {
+  return isObject(document['clusters'])
+}
+
+/**
+ * @param name the cluster that the user has named, which may be that of the partner site
+ * @throws {CtlError} unless the file has exactly one such cluster, with valid addresses
+ */
+export function routedCluster(file: string, document: JsonObject, name: string | null): RoutedCluster {
+  const clusters = new Section(document, [], []).section('clusters')
+  const scopes = Object.keys(clusters.document)
+  const partnerOf = (scope: string): string => clusters.section(scope).section('partner').text('cluster') ?? scope
+  const [scope, second] =
+    name !== null && scopes.includes(name) ? [name] : scopes.filter((one) => name === null || partnerOf(one) === name)
+  if (scope === undefined || second !== undefined)
+    throw new CtlError(
+      scopes.length === 0
+        ? `${file}: clusters: names no cluster`
+        : `${file} has ${name === null ? 'several clusters' : `no cluster ${name}`}: name ${namesText(scopes, 'or')}`,
+    )
+  const route = clusters.section(scope)
+  const siteOf = (cluster: string, section: Section, key: string): Site => {
+    const agentUrls = [section.list('members') ?? [], section.text('discover') ?? []].flat()
+    if (agentUrls.length > 0 && agentUrls.every((url) => /^https?:/.test(url) && URL.canParse(url)))
+      return { scope: cluster, agentUrls }
+    throw new CtlError(
+      `${file}: clusters.${scope}.${key}: is ${JSON.stringify(agentUrls)}, but addresses such as https://host:8008 are expected`,
+    )
+  }
+  const own = siteOf(scope, route, 'members')
+  const partner = route.get('partner') ? [siteOf(partnerOf(scope), route.section('partner'), 'partner.members')] : []
+  const [first = own, ...others] = [own, ...partner].filter((site) => name === null || site.scope === name)
+  const tls = route.section('tls')
+  return {
+    sites: [first, ...others],
+    rest: {
+      credentials: null,
+      insecure: tls.text('ca') === null,
+      cacert: tls.text('ca'),
+      certfile: tls.text('cert'),
+      keyfile: tls.text('key'),
+      keyfilePassword: tls.text('key_password'),
+    },
+    serverCa: route.section('pgbouncer').text('server_ca'),
+  }
+}
