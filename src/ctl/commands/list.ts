@@ -31,7 +31,7 @@ export default defineCommand({
         const snapshot = await readSnapshotOrMembers(session, name, options.group)
         snapshots.push(snapshot)
         const silent = options.format === 'pretty' ? silentMembers(session, snapshot) : ''
-        output += await memberTable(snapshot, { ...options, width: session.terminal.width })
+        output += await memberTable(snapshot, { ...options, routers: true, width: session.terminal.width })
         output += await silent
       }
       requireKnownSite(options.site, snapshots)

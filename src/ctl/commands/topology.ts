@@ -17,7 +17,7 @@ export default defineCommand({
       for (const name of names) {
         const snapshot = await readSnapshotOrMembers(session, name, options.group)
         const silent = silentMembers(session, snapshot)
-        text += await memberTable(snapshot, { tree: true, width: session.terminal.width })
+        text += await memberTable(snapshot, { tree: true, routers: true, width: session.terminal.width })
         text += await silent
       }
       return text

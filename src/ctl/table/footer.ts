@@ -7,17 +7,17 @@ import type { Group, Snapshot } from '../dcs/snapshot.ts'
 const ROUTERS_SHOWN = 200
 
 /** The lines below the table: maintenance mode, a scheduled switchover, and problems that need a DBA (spec ctl.md 4.7). */
-export function footer(snapshot: Snapshot): string {
+export function footer(snapshot: Snapshot, withRouters: boolean): string {
   return snapshot.groups
     .flatMap((group) => {
-      const lines = groupLines(group)
+      const lines = groupLines(group, withRouters)
       return lines.length > 0 && snapshot.extent === 'formation' ? [`Citus group: ${group.number}`, ...lines] : lines
     })
     .map((line) => `${line}\n`)
     .join('')
 }
 
-function groupLines(group: Group): string[] {
+function groupLines(group: Group, withRouters: boolean): string[] {
   const lines = group.settings.paused ? [' Maintenance mode: on'] : []
   const swap = group.settings.clusterSwap
   if (swap)
@@ -32,7 +32,7 @@ function groupLines(group: Group): string[] {
   }
   const routers = group.view.members.find(({ name }) => name === lockOwner(group.view))?.data.routers ?? []
   const isFailing = group.view.members.some(({ data }) => data.problems.some(({ code }) => code === 'router_fails'))
-  if (routers.length > 0)
+  if (withRouters && routers.length > 0)
     lines.push(
       ` ${isFailing ? 'Routers' : 'Clients wait when the primary moves'}: ${inOneLine(routers.join(', '), ROUTERS_SHOWN)}`,
     )

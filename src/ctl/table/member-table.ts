@@ -27,17 +27,19 @@ export interface TableOptions {
   readonly site?: string | null
   /** Shows the members as a replication tree, in the `pretty` format only. */
   readonly tree?: boolean
+  /** Names the routers below the table. A command that acts leaves them out, because it prints the table before and after its work. */
+  readonly routers?: boolean
   /** The width of the terminal. Columns that do not fit are left out, and a note names them. */
   readonly width?: number | undefined
 }
 
 /** Prints the members of a cluster in the requested format, with the footer (spec ctl.md 4). */
 export async function memberTable(snapshot: Snapshot, options: TableOptions = {}): Promise<string> {
-  const { format = 'pretty', extended = false, tree = false } = options
+  const { format = 'pretty', extended = false } = options
   const all = memberRecords(snapshot)
   const columns = memberColumns(snapshot, all, extended)
   const records = options.site ? all.filter(({ cells }) => cells.Site === options.site) : all
-  if (format === 'pretty') return fittedMembers(snapshot, records, columns, { tree, width: options.width })
+  if (format === 'pretty') return fittedMembers(snapshot, records, columns, options)
   if (format === 'tsv') {
     const rows = records.map(({ cells }) => columns.map((column) => plainCell(cells[column])))
     return printTsv(columns, await Promise.all(rows.map((row) => Promise.all(row))))
@@ -74,7 +76,7 @@ async function fittedMembers(
   snapshot: Snapshot,
   records: readonly MemberRecord[],
   columns: readonly ColumnName[],
-  { tree, width }: { readonly tree: boolean; readonly width: number | undefined },
+  { tree = false, routers = false, width }: TableOptions,
 ): Promise<string> {
   let shown = columns
   const hidden: ColumnName[] = []
@@ -87,7 +89,7 @@ async function fittedMembers(
     table = await prettyMembers(snapshot, records, shown, tree)
   }
   const note = ` Not shown, the terminal has ${width} columns: ${hidden.join(', ')} (-f yaml shows everything)\n`
-  return hidden.length > 0 ? table + note : table
+  return table + footer(snapshot, routers) + (hidden.length > 0 ? note : '')
 }
 
 function widthOf(table: string): number {
@@ -111,7 +113,7 @@ async function prettyMembers(
   const rows = await Promise.all(
     lines.map(({ record, label }) => Promise.all(shown.map((column) => texts(record, label, column)))),
   )
-  return prettyTable(shown.map(prettyColumn), rows, commonSite(records, columns) + title(snapshot)) + footer(snapshot)
+  return prettyTable(shown.map(prettyColumn), rows, commonSite(records, columns) + title(snapshot))
 }
 
 function asTree(records: readonly MemberRecord[]): { readonly record: MemberRecord; readonly label: string }[] {
