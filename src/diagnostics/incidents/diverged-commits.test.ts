@@ -128,3 +128,24 @@ test("commits that the leader's history shows as undone by a PITR are reported a
   assert.deepEqual(shown({}), ['warning', true])
   assert.deepEqual([shown({ undone_by_pitr: true }, 2 * HOUR), shown({}, 2 * HOUR)], [[], ['warning', true]])
 })
+
+test('status leaves diverged commits out only if all of them are known to be in the table of a drill', () => {
+  const drill = { name: 'shop.public.matriarch_drill_1x2y', commits: 2 }
+  const shown = (more: object): number => {
+    const detail = { found_at: HOUR, commits: 2, timeline: 4, tables: [drill], ...more }
+    const report = readReport({ state: 'running', dashboard: { diverged_wal: [detail] } }) ?? assert.fail()
+    const n1 = { name: 'n1', apiUrl: null, report, silentBecause: null, silentForMs: null }
+    return divergedCommits(n1, { at: HOUR }).length
+  }
+  assert.equal(shown({}), 0)
+  for (const more of [
+    { commits: 3 },
+    { prepared: 1 },
+    { more_tables: 1 },
+    { read_error: 'damaged' },
+    { tables: [] },
+    { tables: [drill, { name: 'shop.public.orders', commits: 1 }] },
+    { tables: [{ name: 'shop.matriarch_drill_1.orders', commits: 2 }] },
+  ])
+    assert.equal(shown(more), 1, JSON.stringify(more))
+})

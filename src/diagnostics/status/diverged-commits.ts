@@ -1,3 +1,4 @@
+import { DRILL_TABLE_PREFIX } from '../../cluster/drill-table.ts'
 import type { Problem } from '../../cluster/reports/problem.ts'
 import { type DivergedWal, divergedCommitsText, savedWalText } from '../../cluster/wal/diverged-wal.ts'
 import { divergedWalIn, UNACKNOWLEDGED } from '../incidents/diverged-commits.ts'
@@ -33,9 +34,22 @@ function undoneNotes(wal: DivergedWal, now: number): readonly Found[] {
   return [{ reason: 'diverged_commits', severity: 'note', text, ways: [way('wait', savedWalText(wal))] }]
 }
 
+const DRILL_TABLE = new RegExp(`\\.${DRILL_TABLE_PREFIX}[a-z\\d]+$`)
+
+/**
+ * Whether it is proven that every diverged commit wrote only to the table of a drill. The drill has reported those itself, and the saved WAL expires
+ * without help, so nothing is left to do.
+ */
+function isOfDrill({ tables, commits, prepared, more_tables: more, read_error: error }: DivergedWal): boolean {
+  const [table, other] = tables
+  const isComplete = error === null && more === 0 && prepared === 0
+  return isComplete && !other && table?.commits === commits && DRILL_TABLE.test(table.name)
+}
+
 /** Reports the commits that a member had and that its leader lacks. */
 export function divergedCommits({ report }: HeardMember, { at }: Pick<ClusterFacts, 'at'>): readonly Found[] {
   return report.divergedWal.flatMap((found): Found | readonly Found[] => {
+    if (isOfDrill(found)) return []
     if (found.undone_by_pitr) return undoneNotes(found, report.wallMs ?? at)
     const clear = found.saved_bytes > 0 ? ' Then move or delete the directory to clear this message.' : ''
     return {
