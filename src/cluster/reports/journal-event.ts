@@ -40,6 +40,8 @@ export type Seen = {
   readonly 'promotion stalled': { readonly stalledMs: number; readonly pendingBytes: number }
   /** The server has left recovery. This is recorded only after a slow promotion, whose long action had already stopped waiting for it. */
   readonly 'promotion finished': null
+  /** This member has yet to do its part of `demote-cluster --rejoin`. `isFirst`: so have all. `hasNewLeader`: a member that has done it leads. */
+  readonly 'rejoin of the site': { readonly isFirst: boolean; readonly hasNewLeader: boolean }
   readonly 'store unreachable': { readonly reason: string }
   readonly 'PostgreSQL is not running': {
     readonly role: string

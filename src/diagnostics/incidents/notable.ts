@@ -1,15 +1,14 @@
 import { isStep, type JournalEvent } from './events.ts'
 
 /** The cycle results of a healthy member. */
-const QUIET_RULES = ['leader-with-lock', 'following-leader', 'no-action', 'following-standby-leader']
-const QUIET_RESULTS = [
-  ...QUIET_RULES,
+const QUIET_RULES = [
+  'leader-with-lock',
+  'following-leader',
+  'no-action',
+  'following-standby-leader',
   'standby-leader-with-lock',
-  'kept-lock-during-action',
-  'action-in-progress',
-  'unended',
-  'shutdown',
 ]
+const QUIET_RESULTS = [...QUIET_RULES, 'kept-lock-during-action', 'action-in-progress', 'unended', 'shutdown']
 
 export function isWell({ kind, what }: JournalEvent): boolean {
   return kind === 'result' && QUIET_RULES.includes(what)

@@ -8,6 +8,7 @@ import {
   decidingRule,
   isCleanHandover,
   isRegainedUnseen,
+  isSiteDemotion,
   isTakenOverRunning,
   reasonWords,
   storyTimes,
@@ -30,6 +31,8 @@ const TITLES: Readonly<Record<Story['kind'], string>> = {
   stall: 'Stall',
   leaderless: 'Leader lost, no failover',
   outage: 'Outage',
+  promotion: 'Promotion of the site',
+  rejoin: 'Rejoin of the site',
 }
 
 export function storyTitle(story: Story): string {
@@ -50,6 +53,7 @@ function titleOf(story: Story): string {
   if (story.request?.isRecovery) return 'Disaster recovery'
   if (story.outage) return 'Outage and failover'
   if (isStep(story.anchor, 'saw', 'backend crashed')) return 'Crash of a PostgreSQL process'
+  if (isSiteDemotion(story)) return 'Demotion of the site'
   if (isRegainedUnseen(story)) return 'Leader key lost and taken again'
   if (isCleanHandover(story)) return 'Handover after a clean shutdown'
   return isTakenOverRunning(story) ? 'Leader key taken by a running primary' : TITLES[story.kind]

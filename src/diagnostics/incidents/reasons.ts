@@ -39,6 +39,10 @@ function firstSign(story: Story): string {
   const { leaders, subject, request, anchor } = story
   const plan = planOf(anchor)
   if (plan) return plan.reason
+  if (story.kind === 'promotion')
+    return 'The standby cluster was configured as a primary cluster, as by promote-cluster or swap-clusters.'
+  if (story.kind === 'rejoin')
+    return 'demote-cluster --rejoin told each member to set its data aside and to copy the partner site.'
   if (request?.isRecovery)
     return `matriarchctl recover founded a new Raft group with ${request.candidate} as the primary. Commits that only the lost hosts had are lost.`
   if (story.outage) return outageWords(story, story.outage)
@@ -84,6 +88,13 @@ export function isCleanHandover(story: Story): boolean {
   const own = events.filter(({ member }) => member === leaders.before)
   if (own.some((event) => isStep(event, 'did', 'stop PostgreSQL for shutdown'))) return own.some(isRelease)
   return story.isFormerSilent && events.some(isLossAfterShutdown)
+}
+
+/** Whether the primary was stopped because its cluster became a standby cluster. Nothing has failed then. */
+export function isSiteDemotion(story: Story): boolean {
+  const isIt = (event: JournalEvent): boolean =>
+    isStep(event, 'did', 'demote') && event.detail.mode === 'demote-cluster'
+  return (story.kind === 'failover' || story.kind === 'demotion') && causesOf(story).some(isIt)
 }
 
 function isLossAfterShutdown(event: JournalEvent): boolean {
@@ -227,6 +238,23 @@ export interface StoryTime {
   readonly ms: number
   /** No journal has the exact duration, so `ms` is an upper bound. */
   readonly isLimit?: true
+}
+
+/** Divides a change of leader into consecutive phases. A phase whose ends no journal has is left out. */
+export function takeoverPhases(story: Story): readonly StoryTime[] {
+  const { events, anchor, from, request, outage } = story
+  if (!isTaking(anchor) || outage) return []
+  const revoked = causesOf(story).find((event) => isStep(event, 'did', 'revoke leader key'))
+  const silentMs = numberOf(revoked?.detail.silentMs)
+  const leaseMs = storyTimes(story).find(({ isLimit }) => isLimit)?.ms
+  const start = revoked ? 'then' : request ? 'the request' : 'the first sign'
+  const promoted = endOfPromotion(events)
+  const phases: StoryTime[] = []
+  if (leaseMs !== undefined) phases.push({ what: 'until the lease ended', ms: leaseMs, isLimit: true })
+  if (silentMs !== null) phases.push({ what: 'without a heartbeat until the leader key was revoked', ms: silentMs })
+  phases.push({ what: `from ${start} until ${anchor.member} had the lock`, ms: anchor.at - (revoked?.at ?? from) })
+  if (promoted && promoted.at >= anchor.at) phases.push({ what: 'for its promotion', ms: promoted.at - anchor.at })
+  return phases
 }
 
 export function storyTimes(story: Story): readonly StoryTime[] {

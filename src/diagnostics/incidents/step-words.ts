@@ -35,6 +35,7 @@ const WORDS: StepWords = {
       `its promotion is stuck: WAL replay stands still with ${plain(pendingBytes)} bytes left`,
     'commits wait for a standby': ({ doWait }) =>
       `its commits ${doWait === true ? 'wait' : 'may not wait'} for a standby`,
+    'rejoin of the site': () => 'saw that it has to set its data aside and copy the partner site',
     'promotion finished': () => 'finished its promotion',
     'leader key revoked': ({ leader }) => `was told that the voters had revoked the leader key of ${textOf(leader)}`,
     'peer lease expired': ({ because: reason, lost }) =>

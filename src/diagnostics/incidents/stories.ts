@@ -8,6 +8,7 @@ import { withOutages } from './outages.ts'
 import { withPlannedWork } from './planned.ts'
 import { withStandingProblems } from './problems.ts'
 import { isPromotion } from './reasons.ts'
+import { acrossRejoins, withPromotions } from './sites.ts'
 import { withStalls } from './stalls.ts'
 import type { Story, StoryKind } from './story.ts'
 
@@ -16,6 +17,12 @@ const TOGETHER_MS = 30_000
 
 /** Finds the incidents in the merged journals, oldest first. */
 export function findStories(events: readonly JournalEvent[]): readonly Story[] {
+  const all = withPromotions(acrossRejoins(events, storiesIn), events)
+  const stories = all.map((story) => withLateness(story, events)).sort((one, other) => one.from - other.from)
+  return withDivergedCommits(withStandingProblems(stories, events), events)
+}
+
+function storiesIn(events: readonly JournalEvent[]): readonly Story[] {
   const changes = leaderChanges(events)
   const isTold = ({ at }: JournalEvent): boolean => changes.some(({ from, until }) => at >= from && at <= until)
   const rest = smallStories(
@@ -23,9 +30,7 @@ export function findStories(events: readonly JournalEvent[]): readonly Story[] {
     changes,
     expectedStops(events),
   )
-  const all = withOutages(withStalls(withPlannedWork([...changes, ...rest], events), events), events)
-  const stories = all.map((story) => withLateness(story, events)).sort((one, other) => one.from - other.from)
-  return withDivergedCommits(withStandingProblems(stories, events), events)
+  return withOutages(withStalls(withPlannedWork([...changes, ...rest], events), events), events)
 }
 
 function withLateness(story: Story, events: readonly JournalEvent[]): Story {
@@ -38,15 +43,20 @@ function withLateness(story: Story, events: readonly JournalEvent[]): Story {
 
 /**
  * Returns the events that report a stopped server but do not mean a crash. That is so if the server has not run since its agent was started, or since
- * it was demoted. There is no time limit, because a crash recovery or a rewind may take any time. An event of the lock holder is never returned,
- * because the cluster then has no primary.
+ * it was demoted or began to rejoin. There is no time limit, because a crash recovery or a rewind may take any time. An event of the lock holder is
+ * never returned, because the cluster then has no primary.
  */
 function expectedStops(events: readonly JournalEvent[]): ReadonlySet<JournalEvent> {
   const down = new Set<string>()
   const expected = new Set<JournalEvent>()
   for (const event of events) {
     const { member } = event
-    if (isStep(event, 'did', 'start agent') || isStep(event, 'did', 'demote')) down.add(member)
+    if (
+      isStep(event, 'did', 'start agent') ||
+      isStep(event, 'did', 'demote') ||
+      isStep(event, 'saw', 'rejoin of the site')
+    )
+      down.add(member)
     else if (isWell(event) || isPromotion(event)) down.delete(member)
     else if (isStep(event, 'saw', 'PostgreSQL is not running') && event.detail.holdsLock !== true) {
       if (down.has(member) && event.detail.state !== 'running') expected.add(event)
@@ -93,6 +103,7 @@ const SMALL: { readonly saw: Kinds<Seen>; readonly decided: Kinds<Decided>; read
     'peer lease expired': 'stall',
     'PostgreSQL is not running': 'crash',
     'backend crashed': 'crash',
+    'rejoin of the site': 'rejoin',
   },
   decided: { 'refuse request': 'refusal', 'stand back': 'refusal' },
   did: {
@@ -113,6 +124,7 @@ const WEIGHT: readonly StoryKind[] = [
   'crash',
   'bootstrap',
   'demotion',
+  'rejoin',
   'leaderless',
 ]
 

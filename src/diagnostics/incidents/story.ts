@@ -20,6 +20,10 @@ export type StoryKind =
   | 'leaderless'
   /** All members were down, and the leader came back as the leader. */
   | 'outage'
+  /** A standby cluster became a primary cluster. */
+  | 'promotion'
+  /** The site, or a member that came late, replaced its data by a copy of the partner site. */
+  | 'rejoin'
 
 /** An incident with all its journal events, as `matriarchctl why` reports it. */
 export interface Story {

@@ -1,9 +1,10 @@
 /** The two situations in which a member starts no PostgreSQL because of the partner site, closed and rejoining, and what a cycle does in each. */
+import { lockOwner } from '../../cluster/keys/view.ts'
 import { standDown } from '../bootstrap/directory.ts'
 import { noteWait } from '../current-wait.ts'
 import { isPrimary } from '../local-server.ts'
 import { type CycleResult, result } from '../messages.ts'
-import { type Cycle, holdsLock } from '../world.ts'
+import { type Cycle, holdsLock, saw } from '../world.ts'
 import { type Closure, examineReturn } from './inquiry.ts'
 import { rejoinedBefore } from './rejoin-plan.ts'
 import { takeRejoinSteps } from './rejoining.ts'
@@ -44,6 +45,9 @@ export async function stayClosed(c: Cycle, facts: SiteDetails): Promise<CycleRes
 }
 
 export async function rejoinPartner(c: Cycle, facts: SiteDetails): Promise<CycleResult> {
+  const rejoined = rejoinedBefore(c) ?? []
+  const hasNewLeader = rejoined.some((name) => name === lockOwner(c.view))
+  saw(c, 'rejoin of the site', { isFirst: rejoined.length === 0, hasNewLeader })
   const isDown = (await keepDown(c, facts)) && !c.postgres.isAlive()
   return isDown ? result('site-closed', await takeRejoinSteps(c)) : result('stop-failed')
 }

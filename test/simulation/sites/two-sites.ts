@@ -23,7 +23,7 @@ export class TwoSites {
   /** While this is true, a primary in each site is not a violation, because the returning site could not learn that its partner was promoted. */
   mayBothWrite = false
 
-  constructor(seed: string, traceLines = 0) {
+  constructor(seed: string, traceLines = 0, journal: Filters['journal'] = (same) => same) {
     this.rng = new Rng(`two sites/${seed}`)
     const names = (site: string): string[] => [1, 2, 3].slice(0, this.rng.pick([1, 2, 3, 3])).map((n) => site + n)
     const [east, west] = [names('east'), names('west')]
@@ -42,8 +42,8 @@ export class TwoSites {
       const removal = { removeOnRewindFailure: true, removeOnDivergedTimelines: true }
       return { ...drawn, members, dynamicConfig, removal, tags: {}, standby: false, hasPartner: true, rowBytes: 200 }
     }
-    this.east = new World(options(east, west), this.#filters())
-    this.west = new World(options(west, east), this.#filters(), this.east)
+    this.east = new World(options(east, west), { ...this.#filters(), journal })
+    this.west = new World(options(west, east), { ...this.#filters(), journal }, this.east)
     for (const server of this.east.around.servers.values()) server.onChange(() => this.#checkWriters())
   }
 
