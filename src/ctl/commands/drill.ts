@@ -1,3 +1,4 @@
+import { DRILL_TABLE_PREFIX } from '../../cluster/drill-table.ts'
 import { lockOwner } from '../../cluster/keys/view.ts'
 import { syncMode } from '../../cluster/settings/settings.ts'
 import { unseenField } from '../application-host/unseen.ts'
@@ -10,7 +11,8 @@ import { Drill, type DrillPlan, refusalOf } from '../drill/drill.ts'
 import { reportPage } from '../drill/page.ts'
 import { checkOptions, DRILL_OPTIONS, loginsOf, serversOf, unhealthiness } from '../drill/plan.ts'
 import { EXIT_CODES, reportOf } from '../drill/report.ts'
-import { DrillTable, TABLE_PREFIX } from '../drill/table.ts'
+import { DrillTable } from '../drill/table.ts'
+import { takeoverSince } from '../drill/takeover.ts'
 import { reportText } from '../drill/text.ts'
 import { CtlError } from '../errors.ts'
 import { fitCandidate } from '../failover/fit-candidate.ts'
@@ -21,7 +23,7 @@ import { wrap } from '../status/wrap.ts'
 import { confirm } from '../term/prompts.ts'
 
 const SURVEY = `SELECT current_setting('synchronous_commit'),
-  (SELECT string_agg(oid::regclass::text, ', ') FROM pg_class WHERE relkind = 'r' AND starts_with(relname, '${TABLE_PREFIX}'))`
+  (SELECT string_agg(oid::regclass::text, ', ') FROM pg_class WHERE relkind = 'r' AND starts_with(relname, '${DRILL_TABLE_PREFIX}'))`
 
 export default defineCommand({
   description:
@@ -72,6 +74,7 @@ export default defineCommand({
         synchronousCommit: synchronousCommit ?? 'unknown',
         applicationAddress: logins.application?.label ?? null,
         forecast: state && { text: state.ifLeaderIsLost, hosts: state.forecasts },
+        takeover: state && !interrupted.aborted ? await takeoverSince(session, state) : null,
         unhealthyAtStart: [...unhealthy, ...notReady],
         finalRows:
           final.kind === 'read'
@@ -99,7 +102,9 @@ async function agree(
 ): Promise<void> {
   const repair = options.repair === null ? '' : ', and later your repair command'
   const action = options.switchover
-    ? config.router ? `The router's file gives no right to change the cluster, so the drill then asks you to make the switchover on a member. The primary is ${primary}.` : `Then it makes a switchover away from ${primary}, which ends the sessions of your applications.`
+    ? config.router
+      ? `The router's file gives no right to change the cluster, so the drill then asks you to make the switchover on a member. The primary is ${primary}.`
+      : `Then it makes a switchover away from ${primary}, which ends the sessions of your applications.`
     : options.fault === null
       ? `It causes no fault, and waits for yours. The primary is ${primary}.`
       : `Then it runs your fault command${repair}. The primary is ${primary}.`

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { reportPage } from './page.ts'
 import { FAILOVER, recorded, reported } from './testing/recordings.ts'
-import { reportText } from './text.ts'
+import { reportText, verdictSentence } from './text.ts'
 
 test('names, errors and all other text from outside are escaped in the HTML page', () => {
   const text = `"'><marquee>&\u202e`
@@ -42,4 +42,34 @@ test('the first line of the text report says that commits were lost, even if no 
     /^Lost commits +2 of 81 acknowledged, counted on db2; db1 acknowledged 2 of them from 1.90 s to 2.00 s$/m,
   )
   assert.match(text, /^ {2}db1 +50 x no answer within 2 s$/m)
+})
+
+test('the page begins with the verdict in one sentence, which hides no loss and no doubt', () => {
+  assert.match(
+    reportPage(reported(recorded(FAILOVER))),
+    /<\/style>\n<h1 class="passed">The drill of orders completed: db2 took over from db1, commits stopped for 4.00 s, and none of 81 acknowledged commits was lost.<\/h1>/,
+  )
+  const limits = { outageMs: null, lost: 0, recoveryMs: null }
+  const lossy = reported(recorded(FAILOVER, {}, [1900, 2000]), { limits })
+  assert.match(verdictSentence(lossy), /orders failed: .* 2 of 81 acknowledged commits were lost\.$/)
+  const unended = recorded(
+    FAILOVER.filter(({ at }) => at < 6000),
+    { final: { kind: 'unread', reason: 'no leader' } },
+  )
+  assert.equal(
+    verdictSentence(reported(unended)),
+    'The drill of orders was inconclusive: commits stopped for at least 10.01 s, and it is unknown whether commits were lost.',
+  )
+})
+
+test('beside the forecast stands what the journals have measured, and the rest of the outage is called unexplained', () => {
+  const told = (ms: number | null, wasRequested = false): string | undefined => {
+    const takeover = ms === null ? null : { wasRequested, why: 'Why.', phases: [{ what: 'for its promotion', ms }] }
+    const report = reported(recorded(FAILOVER), { forecast: { text: 'about 2 s', hosts: [] }, takeover })
+    return /^What happened +(.*)/m.exec(reportText(report, 300))?.[1]
+  }
+  assert.equal(told(3900), 'Why. The journals show 3.90 s for its promotion.')
+  assert.match(told(1000) ?? '', /That leaves 3.00 s of the outage unexplained\.$/)
+  assert.match(told(3900, true) ?? '', /The forecast is for a lost host, and does not apply here/)
+  assert.equal(told(null), 'No single change of leader in the journals explains the outage.')
 })

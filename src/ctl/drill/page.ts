@@ -2,7 +2,7 @@
 import { visible } from '../../terminal/visible.ts'
 import type { LaneState, Span } from './checker.ts'
 import { type Report, seconds } from './report.ts'
-import { during, figures, headline, nameOf } from './text.ts'
+import { during, figures, headline, nameOf, verdictSentence } from './text.ts'
 
 type Mark = LaneState | 'outage' | 'harm'
 
@@ -20,7 +20,7 @@ const MARKS: Readonly<Record<Mark, { readonly words: string; readonly paint: str
 const STYLE = `
 body{font:15px/1.45 system-ui,sans-serif;color:#1c2430;background:#fff;max-width:62rem;margin:2rem auto;padding:0 1rem;overflow-wrap:anywhere}
 *{print-color-adjust:exact;box-sizing:border-box}
-h1{font-size:1.5rem;margin:0;padding-left:.6rem;border-left:.4rem solid #1a7f4b}
+h1{font-size:1.35rem;line-height:1.3;margin:0;padding-left:.6rem;border-left:.4rem solid #1a7f4b}
 h1.failed{border-color:#c62828}h1.inconclusive,h1.lossy{border-color:#e9b430}
 h2{font-size:1.1rem;margin:1.8rem 0 .5rem}
 table{border-collapse:collapse;width:100%}
@@ -32,6 +32,7 @@ th,td:not(:last-child){overflow-wrap:break-word}th{width:11rem}
 .lane i{position:absolute;height:100%;min-width:2px}
 .lane b{position:absolute;font-weight:400;white-space:nowrap;border-left:1px solid #56606e;padding-left:2px}
 .legend span{display:inline-block;margin-right:1rem}.legend i{display:inline-block;width:.8rem;height:.8rem;margin-right:.3rem}
+@media(max-width:40rem){h1{font-size:1.15rem}table,tbody,tr,th,td{display:block;width:auto}th,td{border:0;padding:0}tr{border-top:1px solid #e1e5ea;padding:.35rem 0}}
 ${Object.entries(MARKS)
   .map(([mark, { paint }]) => `i.${mark}{background:${paint}}`)
   .join('')}`
@@ -48,7 +49,7 @@ export function reportPage(report: Report): string {
 <meta http-equiv="Content-Security-Policy" content="default-src 'none'; style-src 'unsafe-inline'">
 <title>${title}</title>
 <style>${STYLE}</style>
-<h1 class="${report.result === 'passed' && report.lost ? 'lossy' : report.result}">${title}</h1>
+<h1 class="${report.result === 'passed' && report.lost ? 'lossy' : report.result}">${escaped(verdictSentence(report))}</h1>
 <p class="quiet">${escaped(`Begun at ${report.startedAt} with matriarchctl ${report.version}. All times count from then.`)}</p>
 ${report.reasons.map((reason) => `<p>${escaped(reason)}</p>`).join('')}
 <table>${figures(report).map(row).join('\n')}</table>

@@ -1,3 +1,4 @@
+import type { StoryTime } from '../../diagnostics/incidents/reasons.ts'
 import type { Forecast } from '../../diagnostics/status/forecast.ts'
 import type { Findings, Outage } from './checker.ts'
 import type { DrillEvent } from './record.ts'
@@ -9,6 +10,13 @@ export interface Limits {
   readonly outageMs: number | null
   readonly lost: number | null
   readonly recoveryMs: number | null
+}
+
+/** What the members' journals say about the change of leader during a drill. */
+export interface Takeover {
+  readonly wasRequested: boolean
+  readonly why: string
+  readonly phases: readonly StoryTime[]
 }
 
 export interface Circumstances {
@@ -24,6 +32,8 @@ export interface Circumstances {
   readonly applicationAddress: string | null
   /** What `status` said before the fault, or `null` if no agent or observer could be asked. */
   readonly forecast: { readonly text: string | null; readonly hosts: readonly Forecast[] } | null
+  /** `null` unless the journals have exactly one change of leader. */
+  readonly takeover: Takeover | null
   readonly unhealthyAtStart: readonly string[]
   /** The drill's own steps that failed, such as the fault command. */
   readonly mishaps: readonly string[]

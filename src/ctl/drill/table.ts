@@ -1,9 +1,8 @@
 // The drill's table, and every statement on it. Names are schema-qualified, because connections through the application's address keep their own
 // search_path.
+import { DRILL_TABLE_PREFIX } from '../../cluster/drill-table.ts'
 import { askServer, type Link, type Rows } from '../sql/ask.ts'
 import type { Keywords, SqlFailure } from '../sql/client.ts'
-
-export const TABLE_PREFIX = 'matriarch_drill_'
 
 /**
  * SQL that identifies the server by its timeline and start time. A promotion changes the timeline, and two servers on one timeline differ in their
@@ -25,7 +24,7 @@ export class DrillTable {
   /** @param id the unique part of the table's name: letters and digits that no other drill uses */
   constructor(link: Link, id: string, schema = 'public') {
     this.#link = link
-    this.name = `${schema}.${TABLE_PREFIX}${id}`
+    this.name = `${schema}.${DRILL_TABLE_PREFIX}${id}`
     this.#commits = `pg_catalog.pg_locks WHERE relation = '${this.name}'::pg_catalog.regclass::pg_catalog.oid AND mode = 'RowExclusiveLock'
       AND database = (SELECT oid FROM pg_catalog.pg_database WHERE datname = pg_catalog.current_database())`
   }

@@ -5,16 +5,41 @@ import { type Report, seconds } from './report.ts'
 
 const LABEL_WIDTH = 18
 const SHOWN_ERRORS = 12
+/** A smaller difference between the outage and its phases is left unmentioned, because the drill's clients need time to reconnect. */
+const UNEXPLAINED_MS = 500
 const FAULTS = { switchover: 'a switchover', command: 'the fault command', manual: 'caused by the user' } as const
 
 export function nameOf(member: string | null): string {
   return member ?? 'application'
 }
 
-export function headline({ cluster, result, limits, lost }: Report): string {
-  const hasLimits = Object.values(limits).some((limit) => limit !== null)
-  const word = result === 'passed' && !hasLimits ? 'completed' : result
-  return `Drill of ${cluster}: ${word.toUpperCase()}${lost ? ', with lost commits' : ''}`
+function resultWord({ result, limits }: Report): string {
+  return result === 'passed' && Object.values(limits).every((limit) => limit === null) ? 'completed' : result
+}
+
+export function headline(report: Report): string {
+  return `Drill of ${report.cluster}: ${resultWord(report).toUpperCase()}${report.lost ? ', with lost commits' : ''}`
+}
+
+/** The verdict in one sentence. With `--via` it gives the application's outage, which is never the shorter one. */
+export function verdictSentence(report: Report): string {
+  const { cluster, result, primaries, applicationOutage, lost, acknowledged } = report
+  const [first, last] = [primaries[0], primaries.at(-1)]
+  const { ms, isOver } = applicationOutage ?? report.outage
+  const change =
+    report.twoWriters.length > 0
+      ? 'two servers took writes at once, '
+      : first && last && first !== last
+        ? `${last} took over from ${first}, `
+        : ''
+  const pause = report.wasDisturbed
+    ? `${applicationOutage ? "the application's " : ''}commits stopped for ${isOver ? '' : 'at least '}${seconds(ms)}`
+    : 'the clients noticed no fault'
+  const loss =
+    lost === null
+      ? 'it is unknown whether commits were lost'
+      : `${lost || 'none'} of ${acknowledged} acknowledged commits ${lost > 1 ? 'were' : 'was'} lost`
+  return `The drill of ${cluster} ${result === 'inconclusive' ? 'was ' : ''}${resultWord(report)}: ${change}${pause}, and ${loss}.`
 }
 
 export function during({ fromMs, toMs }: Span): string {
@@ -53,10 +78,31 @@ export function figures(report: Report): readonly (readonly [string, string])[] 
       'Forecast',
       forecast ? (forecast.text ?? 'status gave none') : 'none, because status needs a Matriarch agent or --observer',
     ],
+    ['What happened', takeoverWords(report)],
     ['Unhealthy before', report.unhealthyAtStart.join(' ')],
     ['Not seen', report.unseen ?? null],
   ]
   return rows.flatMap(([label, text]) => (text ? [[label, text] as const] : []))
+}
+
+/** Sets what the journals have measured beside the forecast. Time that they do not cover is called unexplained, and gets no guess. */
+function takeoverWords({ takeover, forecast, primaries, outage, fault }: Report): string {
+  const isPlanned = takeover?.wasRequested ?? fault === 'switchover'
+  const caveat = forecast?.text && isPlanned ? ['The forecast is for a lost host, and does not apply here.'] : []
+  if (!takeover) {
+    const isMissed = forecast !== null && primaries.length > 1
+    return [...caveat, ...(isMissed ? ['No single change of leader in the journals explains the outage.'] : [])].join(
+      ' ',
+    )
+  }
+  const phases = takeover.phases.map(({ what, ms, isLimit }) => `${isLimit ? 'up to ' : ''}${seconds(ms)} ${what}`)
+  const restMs = takeover.phases.reduce((rest, { ms }) => rest - ms, outage.ms)
+  return [
+    takeover.why,
+    ...caveat,
+    ...(phases.length > 0 ? [`The journals show ${phases.join(', ')}.`] : []),
+    ...(restMs >= UNEXPLAINED_MS ? [`That leaves ${seconds(restMs)} of the outage unexplained.`] : []),
+  ].join(' ')
 }
 
 function outageWords(outage: Outage): string {

@@ -63,6 +63,7 @@ export function reported(recording: Recording, more: Partial<Circumstances> = {}
     synchronousCommit: 'on',
     applicationAddress: null,
     forecast: null,
+    takeover: null,
     unhealthyAtStart: [],
     mishaps: [],
     finalRows: { member: 'db2', unreadBecause: null },
