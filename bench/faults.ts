@@ -1,4 +1,5 @@
 // The faults of the table in results/failover.md, and the events after a failover.
+
 import { rmSync } from 'node:fs'
 import { join } from 'node:path'
 import { PORTS } from '../test/chaos/quick-start.ts'
@@ -7,6 +8,7 @@ import type { Member } from '../test/harness/member.ts'
 import { startProgram } from '../test/harness/processes.ts'
 import { serverUser } from '../test/harness/server-user.ts'
 import { sleep, until } from '../test/harness/wait.ts'
+import { Rng } from '../test/simulation/engine/random.ts'
 import { type Bench, dynamicConfigOf, HEAL_MS, slowly } from './bench.ts'
 import { probe, rejoinMs } from './probe.ts'
 import { DCS_OUTAGE_MS, HANG_MS, SECOND_LOSS_MS } from './rows.ts'
@@ -30,6 +32,7 @@ export const FAULTS: readonly Scenario[] = [
 ]
 
 export const FURTHER_EVENTS: readonly Scenario[] = [
+  { name: 'hosts-in-a-row', runs: 20, run: loseNextHost },
   { name: 'second-loss', members: 5, run: loseSuccessor },
   { name: 'deposed-primary', run: rejoinDeposed },
   { name: 'replicas-upgraded', run: upgradeReplicas },
@@ -78,6 +81,13 @@ function loseHosts(
       await Promise.all(victims(old).map(async (member) => repair(await bench.silence(member))))
     },
   })
+}
+
+/** Each run begins 0 to 10 s after the cluster has healed, so that the losses meet the work that follows a rejoin. All agents get the same pauses. */
+async function loseNextHost(bench: Bench): Promise<Figures> {
+  const pauseMs = new Rng(`loss ${bench.runs}`).int(0, 10_000)
+  await sleep(pauseMs)
+  return { ...(await loseHosts(bench, (old) => [old])), pauseMs }
 }
 
 /** The lost standby is the synchronous one, or the first of the quorum. */

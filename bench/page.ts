@@ -58,7 +58,7 @@ const AFTERWARDS: readonly (readonly [string, string, string, boolean])[] = [
 ]
 
 /** Scenarios whose result is not a time. */
-const OF_AGENTS = ['rest', 'bootstrap', 'health-checks', 'ctl-list', 'faulty-switchover', 'diverged-commits']
+const OF_AGENTS = ['rest', 'bootstrap', 'health-checks', 'ctl-list', 'pgbench', 'faulty-switchover', 'diverged-commits']
 
 const METHOD = `## Method
 
@@ -240,19 +240,29 @@ function resultOf(scenario: string, series: Series): string {
   switch (scenario) {
     case 'rest': {
       const requests = usual('storeRequestsPerMinute')
-      const use = (pss: string, cpu: string): string => `${usual(pss)} MB PSS and ${percentOfCpu(usual(cpu))} of a CPU`
-      const leader = Number.isNaN(usual('leaderPssMb'))
+      // Older runs have the PSS of the agent together with its children.
+      const use = (rss: string, children: string, pss: string, cpu: string): string => {
+        const memory = Number.isNaN(usual(rss))
+          ? `${usual(pss)} MB PSS`
+          : `${usual(rss)} MB RSS, ${usual(children)} MB private in child processes`
+        return `${memory} and ${percentOfCpu(usual(cpu))} of a CPU`
+      }
+      const leader = Number.isNaN(usual('leaderCpuMsPerMinute'))
         ? ''
-        : `the leader ${use('leaderPssMb', 'leaderCpuMsPerMinute')}; each `
+        : `the leader ${use('leaderRssMb', 'leaderChildrenMb', 'leaderPssMb', 'leaderCpuMsPerMinute')}; each `
       const writes = usual('storeWritesPerMinute')
       const ofThem = Number.isNaN(writes) ? '' : `, ${writes} of them writes`
       const dcs = Number.isNaN(requests) ? '' : `; all three send ${requests} DCS requests a minute${ofThem}`
-      return `${leader}at most ${use('pssMb', 'cpuMsPerMinute')}${dcs}`
+      return `${leader}at most ${use('rssMb', 'childrenMb', 'pssMb', 'cpuMsPerMinute')}${dcs}`
     }
     case 'bootstrap':
       return `writable after ${seconds(usual('firstWritableMs'))} s, streaming after ${seconds(usual('allStreamingMs'))} s`
     case 'health-checks':
       return `${usual('perSecond')} a second, 99th percentile ${usual('p99Ms')} ms`
+    case 'pgbench': {
+      const rates = valuesOf(series, 'tps')
+      return `${Math.floor(median(rates))} tps (${Math.min(...rates)} to ${Math.max(...rates)}), with 8 clients at scale 10 for 8 s`
+    }
     case 'ctl-list':
       return `${usual('listCpuMs')} ms of CPU; a bare Node.js takes ${usual('bareCpuMs')} ms`
     case 'faulty-switchover':

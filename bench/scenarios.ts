@@ -4,6 +4,7 @@ import type { StoreKind } from '../test/harness/store.ts'
 import { sleep } from '../test/harness/wait.ts'
 import { type Bench, HEAL_MS } from './bench.ts'
 import { ctlList } from './ctl-list.ts'
+import { pgbench } from './load.ts'
 import { probe } from './probe.ts'
 import type { Figures } from './run.ts'
 
@@ -32,6 +33,7 @@ export const OF_AGENTS: readonly Scenario[] = [
   { name: 'rest', runs: 1, isSimultaneous: true, run: rest },
   { name: 'health-checks', runs: 1, run: healthChecks },
   { name: 'ctl-list', runs: 1, run: ctlList },
+  { name: 'pgbench', runs: 5, run: throughput },
   { name: 'agent-frozen', run: agentFrozen },
 ]
 
@@ -41,7 +43,9 @@ async function rest({ cluster, options: { restMs } }: Bench): Promise<Figures> {
   await sleep(SETTLE_MS)
   const leader = await cluster.healthy(HEAL_MS)
   const agents = [leader, ...cluster.members.filter((one) => one !== leader)].flatMap(({ agentPid }) => agentPid ?? [])
-  const own = agents.map((pid) => processTree(pid).filter((each) => !processTitle(each).includes('postgres')))
+  const own = agents.map((pid) =>
+    processTree(pid).filter((each) => !/^(\S*\/)?postgres(:| |$)/.test(processTitle(each))),
+  )
   const cpu = (): readonly number[] => own.map((pids) => sum(pids.map((pid) => resourceUse(pid).cpuMs)))
   const [cpuBefore, storeBefore] = [cpu(), await cluster.store.requestsServed()]
   await sleep(restMs)
@@ -51,12 +55,15 @@ async function rest({ cluster, options: { restMs } }: Bench): Promise<Figures> {
     perMinute(sum(methods.map((method) => (storeAfter?.get(method) ?? 0) - (storeBefore?.get(method) ?? 0))))
   const writes = ['Txn', 'Put', 'DeleteRange', 'LeaseGrant']
   const others = ['Range', 'LeaseTimeToLive', 'LeaseKeepAlive messages', 'Watch messages']
-  const pssMb = own.map((pids) => tenths(sum(pids.map((pid) => resourceUse(pid).pssKb)) / 1024))
+  const rssMb = agents.map((pid) => tenths(resourceUse(pid).rssKb / 1024))
+  const childrenMb = own.map(([, ...pids]) => tenths(sum(pids.map((pid) => resourceUse(pid).privateKb)) / 1024))
   const cpuMs = cpuAfter.map((after, i) => perMinute(after - (cpuBefore[i] ?? 0)))
   return {
-    leaderPssMb: pssMb[0] ?? Number.NaN,
+    leaderRssMb: rssMb[0] ?? Number.NaN,
+    leaderChildrenMb: childrenMb[0] ?? Number.NaN,
     leaderCpuMsPerMinute: cpuMs[0] ?? Number.NaN,
-    pssMb: Math.max(...pssMb),
+    rssMb: Math.max(...rssMb),
+    childrenMb: Math.max(...childrenMb),
     anonymousMb: tenths(Math.max(...own.map((pids) => sum(pids.map((pid) => resourceUse(pid).anonymousKb)))) / 1024),
     cpuMsPerMinute: Math.max(...cpuMs),
     ...(storeAfter
@@ -76,6 +83,17 @@ async function healthChecks({ cluster }: Bench): Promise<Figures> {
   const [, amount, unit] = /^\s+99%\s+([\d.]+)(us|ms|s)/m.exec(stdout) ?? []
   const scale = { us: 0.001, ms: 1, s: 1000 }[unit ?? ''] ?? Number.NaN
   return { perSecond: Math.round(perSecond), p99Ms: tenths(Number(amount) * scale) }
+}
+
+/** Measures what the agent costs PostgreSQL, with pgbench's default script. */
+async function throughput({ cluster }: Bench): Promise<Figures> {
+  const leader = await cluster.healthy(HEAL_MS)
+  if ((await leader.sql("SELECT FROM pg_tables WHERE tablename = 'pgbench_accounts'")).length === 0)
+    await pgbench(leader, ['-i', '-q', '-s', '10'])
+  const { stdout } = await pgbench(leader, ['-c', '8', '-T', '8'])
+  const tps = /^tps = (\d+)/m.exec(stdout)?.[1]
+  if (tps === undefined) throw new Error(`pgbench printed no rate: ${stdout}`)
+  return { tps: Number(tps) }
 }
 
 function agentFrozen(bench: Bench): Promise<Figures> {

@@ -188,6 +188,7 @@ export interface ResourceUse {
   readonly pssKb: number
   readonly rssKb: number
   readonly anonymousKb: number
+  readonly privateKb: number
 }
 
 /** What a process has used of the processor so far and of the memory now; zeros for one that has ended. */
@@ -197,9 +198,15 @@ export function resourceUse(pid: number): ResourceUse {
     const rollup = readFileSync(`/proc/${pid}/smaps_rollup`, 'utf8')
     const kb = (name: string): number => Number(new RegExp(`^${name}:\\s+(\\d+) kB`, 'm').exec(rollup)?.[1] ?? 0)
     const ticks = Number(fields[11]) + Number(fields[12])
-    return { cpuMs: ticks * TICK_MS, pssKb: kb('Pss'), rssKb: kb('Rss'), anonymousKb: kb('Anonymous') }
+    return {
+      cpuMs: ticks * TICK_MS,
+      pssKb: kb('Pss'),
+      rssKb: kb('Rss'),
+      anonymousKb: kb('Anonymous'),
+      privateKb: kb('Private_Clean') + kb('Private_Dirty'),
+    }
   } catch {
-    return { cpuMs: 0, pssKb: 0, rssKb: 0, anonymousKb: 0 }
+    return { cpuMs: 0, pssKb: 0, rssKb: 0, anonymousKb: 0, privateKb: 0 }
   }
 }
 
