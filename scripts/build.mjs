@@ -34,6 +34,7 @@ const PROGRAMS = [
   { entry: 'bench/warm/main.ts', file: '.build/tools/warm-standbys.cjs' },
   { entry: 'bench/requests/main.ts', file: '.build/tools/store-requests.cjs' },
   { entry: 'bench/operator/main.ts', file: '.build/tools/operator-campaign.cjs' },
+  { entry: 'bench/distance.ts', file: '.build/tools/distance.cjs' },
   { entry: 'bench/harm/main.ts', file: '.build/tools/harm.cjs' },
   { entry: 'bench/gray/main.ts', file: '.build/tools/gray-failures.cjs' },
   { entry: 'test/chaos/main.ts', file: '.build/tools/chaos.cjs' },

@@ -7,6 +7,7 @@ cd "$(dirname "$0")/.."
 readonly OFFERS='bench failover tools/bench.cjs what each fault costs, beside Patroni, and the agent at rest (root, or --dcs)
 bench gray-failures tools/gray-failures.cjs hung disks, frozen processes and blocked ports (root)
 bench harm tools/harm.cjs what load and trouble of the agents cost a healthy database (root, cgroup v1)
+bench distance tools/distance.cjs the forecast and the alarms of status between distant hosts (root)
 bench warm-standbys tools/warm-standbys.cjs throughput after a change of primary (root)
 bench store-requests tools/store-requests.cjs the load on the DCS
 bench switchovers tools/switchovers.cjs errors that clients of PgBouncer see
