@@ -795,7 +795,7 @@ paths:
       - {}
       responses:
         '200':
-          description: The result, after 0.7 seconds at most
+          description: The result, after at most 0.7 seconds and five round trips between the members
           content:
             application/json:
               schema:
@@ -4262,6 +4262,7 @@ components:
             store_silent: {type: boolean, description: The DCS has stopped answering while this member was watched}
             action: {type: [string, 'null']}
             upstream: {type: [string, 'null']}
+            round_trips_ms: {type: object, additionalProperties: {type: number}, description: The measured round trip to each other member}
             stuck_ms: {type: number, description: The time for which no commit has completed}
             suspended: {type: boolean, description: Its postmaster was stopped by a signal and takes no new connections}
             closed: {type: boolean, description: Clients belong to the other cluster of an upgrade}

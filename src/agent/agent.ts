@@ -304,6 +304,8 @@ export class Agent {
         unreachedPorts: () => this.#checkups.peerPorts.unreached(),
         routers: () => this.#routing.present,
         otherSite: this.#otherSite.report,
+        roundTripMs: this.#parts.peers.roundTripMs,
+        roundTrips: () => this.#parts.peers.roundTrips.byMember,
         isAgentStopping: () => signal.aborted,
         isCheckupPending: () => this.#checkups.isPending,
         strayPrimaries: (budget) => this.#formerPrimaries.find(primarySearch(this.#ha, this.#parts.peers.ask), budget),
@@ -477,6 +479,10 @@ export class Agent {
       formerPrimaries: { run: () => this.#formerPrimaries.note(ha.memory.store.view, clock.now()) },
       walHistory: { run: () => this.#noteHistory() },
       otherSite: this.#otherSite.job,
+      roundTrips: this.#parts.peers.roundTrips.job(
+        () =>
+          (ha.memory.store.view ?? ha.memory.store.lockedView)?.members.filter(({ name }) => name !== ha.name) ?? [],
+      ),
       configuration: { run: () => this.#withDisk(() => this.#followConfiguration()) },
       partnerUpgrade: {
         run: (signal) =>

@@ -3,16 +3,19 @@ import { VERSION } from '../cluster/version.ts'
 import type { Config } from '../config/types.ts'
 import type { HeartbeatClient } from '../http/heartbeat-client.ts'
 import { createPeers, type PeersDeps } from '../peers/peers.ts'
+import { RoundTrips } from '../peers/round-trips.ts'
 import type { Insight } from '../ports/insight.ts'
 import type { Peers } from '../ports/peers.ts'
 
 /** Calls the other members with the credentials and certificates that are configured now. */
 export class MemberPeers implements Peers, Pick<Insight, 'ask'> {
+  readonly roundTrips: RoundTrips
   #peers: ReturnType<typeof createPeers>
   readonly #deps: PeersDeps
 
   constructor(config: Config, deps: PeersDeps) {
     this.#deps = deps
+    this.roundTrips = new RoundTrips(deps.clock)
     this.#peers = connectPeers(config, deps)
   }
 
@@ -23,6 +26,7 @@ export class MemberPeers implements Peers, Pick<Insight, 'ask'> {
     old.close()
   }
 
+  readonly roundTripMs = (): number => this.roundTrips.longestMs
   readonly statuses: Peers['statuses'] = (members, budget) => this.#peers.statuses(members, budget)
   readonly askFailsafe: Peers['askFailsafe'] = (members, body, budget) => this.#peers.askFailsafe(members, body, budget)
   readonly probe: Peers['probe'] = (member, question, budget) => this.#peers.probe(member, question, budget)

@@ -34,7 +34,7 @@ export interface AgentParts {
   readonly server: LocalPostgres
   /** This member's problems, which need a person to repair them. */
   readonly problems: MemberProblems
-  readonly peers: Peers & Pick<Insight, 'ask'> & Pick<MemberPeers, 'heartbeat'>
+  readonly peers: Peers & Pick<Insight, 'ask'> & Pick<MemberPeers, 'heartbeat' | 'roundTrips' | 'roundTripMs'>
   /** Called when the credentials or certificates for calls to other members have changed. */
   readonly reconnectPeers: (config: Config) => void
   readonly fence: Fence

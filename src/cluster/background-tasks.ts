@@ -68,6 +68,7 @@ export const TASKS = {
   formerPrimaries: {},
   walHistory: {},
   otherSite: {},
+  roundTrips: { everyMs: MINUTE, backoff: { firstMs: 1000, maxMs: MINUTE } },
   configuration: { blocksCycle: true },
   inPlaceUpgrade: { blocksCycle: true },
 } as const satisfies Readonly<Record<string, TaskSchedule>>

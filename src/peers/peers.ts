@@ -6,13 +6,14 @@ import {
   createHttpClient,
   type HttpClient,
   type HttpFailure,
+  type HttpLimits,
   type HttpRequest,
   type HttpResponse,
 } from '../http/client.ts'
-import { isGivenUp } from '../http/failure.ts'
+import { failureReason, isGivenUp } from '../http/failure.ts'
 import { HeartbeatClient } from '../http/heartbeat-client.ts'
 import { loadTls } from '../http/tls.ts'
-import type { Budget, Clock } from '../ports/clock.ts'
+import { aborted, type Budget, budgetOf, type Clock, inTime, within } from '../ports/clock.ts'
 import type { Insight, MemberReply, MemberRequest } from '../ports/insight.ts'
 import type { Log } from '../ports/log.ts'
 import {
@@ -47,6 +48,8 @@ export interface PeersDeps {
 
 /** A member's status document has a few kilobytes, so a larger answer does not come from a member. */
 const MAX_BODY_BYTES = 1024 * 1024
+/** A read goes on for this long after its caller has stopped waiting. */
+const LINGER_MS = 2000
 const LIVENESS_RETRIES = 3
 const FAILSAFE_RETRIES = 1
 
@@ -63,16 +66,18 @@ export function createPeers(
   return new HttpPeers(
     createHttpClient(shared, deps.clock),
     new HeartbeatClient('/peer-lease', shared, deps.clock),
-    deps.log,
+    deps,
   )
 }
 
 class HttpPeers implements Peers, Pick<Insight, 'ask'> {
   readonly #http: HttpClient
   readonly #heartbeats: HeartbeatClient
+  readonly #clock: Clock
   readonly #log: Log
 
-  constructor(http: HttpClient, heartbeats: HeartbeatClient, log: Log) {
+  constructor(http: HttpClient, heartbeats: HeartbeatClient, { clock, log }: PeersDeps) {
+    this.#clock = clock
     this.#heartbeats = heartbeats
     this.#http = http
     this.#log = log
@@ -162,10 +167,26 @@ class HttpPeers implements Peers, Pick<Insight, 'ask'> {
   ): Promise<HttpResponse | HttpFailure> {
     let left = retries
     for (;;) {
-      const answer = await this.#http.request(request, { ...budget, maxBodyBytes })
-      if (answer.kind === 'response' || budget.signal.aborted) return answer
+      const answer = await this.#attempt(request, { ...budget, maxBodyBytes })
+      if (answer.kind === 'response' || answer.timedOut || budget.signal.aborted) return answer
       if (!answer.stale && left-- <= 0) return answer
     }
+  }
+
+  /**
+   * Returns when the budget ends, but lets a read finish, and drops its late answer. To abort it would destroy its connection, and the next
+   * request would need two more round trips for a new one.
+   */
+  #attempt(request: HttpRequest, limits: HttpLimits): Promise<HttpResponse | HttpFailure> {
+    if (request.method !== 'GET' || limits.signal.aborted) return this.#http.request(request, limits)
+    return within(this.#clock, limits, async (signal) => {
+      const lingering = new AbortController()
+      const answer = this.#http.request(request, { ...limits, ...budgetOf(this.#clock, null, lingering.signal) })
+      const timely = await Promise.race([answer, aborted(signal)])
+      if (timely) return timely
+      void inTime(this.#clock, LINGER_MS, answer).then(() => lingering.abort())
+      return { kind: 'failed', reason: failureReason(null, signal), sent: true, stale: false, timedOut: true }
+    })
   }
 }
 

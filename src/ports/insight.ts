@@ -1,3 +1,4 @@
+import type { Distance } from '../cluster/distance.ts'
 import type { FastFailoverState } from '../cluster/keys/peer-lease.ts'
 import type { ClusterView } from '../cluster/keys/view.ts'
 import type { Position, Verdict } from '../cluster/reports/journal-event.ts'
@@ -106,7 +107,7 @@ export interface WalSample {
 }
 
 /** The dashboard and `matriarchctl status` get here what they need beyond this member's state. These calls leave no journal entry. */
-export interface Insight {
+export interface Insight extends Distance {
   /** Returns the last view that was read from the DCS, also during an outage. It is `null` before the first read. */
   view(): ClusterView | null
   /** Returns the time since the DCS last answered, or since the agent started if it never has. Changes of the wall clock do not affect it. */
@@ -119,6 +120,8 @@ export interface Insight {
   freshView?(budget: Budget): Promise<ClusterView | null>
   /** Returns the file that PostgreSQL's logging collector writes. It is `null` without a collector, or if the disk does not answer at once. */
   serverLog?(): Promise<string | null>
+  /** The measured round trips to the other members, in milliseconds. */
+  roundTrips?(): Readonly<Record<string, number>>
   lostMembers(): readonly LostMember[]
   /** The state of the Raft group; `null` unless the DCS is the built-in Raft. */
   raftGroup?(): RaftGroup | null

@@ -1,5 +1,9 @@
+import { type Distance, withDistance } from '../../cluster/distance.ts'
 import { elapsedMs, type Instant } from '../../cluster/time.ts'
 import type { Observation } from '../../ports/postgres-sql.ts'
+
+/** A healthy commit may wait this long for a disk, and a round trip longer for a standby. */
+const NORMAL_WAIT_MS = 500
 
 export interface Stuck {
   readonly forMs: number
@@ -8,14 +12,13 @@ export interface Stuck {
 
 /**
  * Detects stuck commits: clients wait for a commit, and the flushed WAL or the position that a synchronous standby has confirmed does not move
- * between two observations. One observation is not enough, because a short wait is normal.
+ * between two observations. They must be further apart than a normal wait lasts.
  */
 export class CommitWatch {
-  #last: { readonly at: Instant; readonly since: Instant; readonly on: Stuck['on']; readonly mark: string } | null =
-    null
+  #last: { readonly since: Instant; readonly mark: string; readonly isStuck: boolean } | null = null
 
   /** @returns `null` if nothing is stuck, or if it is too early to tell */
-  note({ at, inRecovery, commitsWaitFor, primaryLsn, walSenders }: Observation): Stuck | null {
+  note({ at, inRecovery, commitsWaitFor, primaryLsn, walSenders }: Observation, distance: Distance): Stuck | null {
     const on = inRecovery ? null : (commitsWaitFor ?? null)
     if (on === null) {
       this.#last = null
@@ -24,13 +27,14 @@ export class CommitWatch {
     const confirmed = walSenders.filter(({ syncState }) => syncState !== 'async').map(({ flushLsn }) => flushLsn ?? 0)
     const mark = `${on} ${on === 'disk' ? primaryLsn : Math.max(0, ...confirmed)}`
     const since = this.#last?.mark === mark ? this.#last.since : at
-    this.#last = { at, since, on, mark }
     const forMs = elapsedMs(since, at)
-    return forMs > 0 ? { forMs, on } : null
+    const isStuck = forMs >= withDistance(NORMAL_WAIT_MS, 'message', distance)
+    this.#last = { since, mark, isStuck }
+    return isStuck ? { forMs, on } : null
   }
 
   /** A client waits for its commit, and one more observation would show whether it is stuck. */
   get isUnsure(): boolean {
-    return this.#last !== null && this.#last.since === this.#last.at
+    return this.#last?.isStuck === false
   }
 }

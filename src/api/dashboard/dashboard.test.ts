@@ -209,8 +209,8 @@ describe('GET /dashboard/state?live=1', () => {
 })
 
 describe('GET /dashboard/member', () => {
-  const own = async (observations: readonly ReturnType<typeof primarySeen>[]): Promise<JsonObject> => {
-    const agent = agentWith({})
+  const own = async (observations: readonly ReturnType<typeof primarySeen>[], roundTripMs = 0): Promise<JsonObject> => {
+    const agent = agentWith({ roundTripMs: () => roundTripMs })
     const left = [...observations]
     const clock = new ManualClock()
     agent.look = async () => ({ kind: 'observed', observation: left.shift() ?? primarySeen() })
@@ -230,6 +230,12 @@ describe('GET /dashboard/member', () => {
       return { kind: 'unreachable', reason: 'the database system is starting up' }
     }
     assert.match((await ask('GET /dashboard/member', undefined, { agent })).body, /"state": ?"starting"/)
+  })
+
+  test('two observations within the time of a normal commit do not show that commits wait', async () => {
+    const after = async (ms: number, roundTripMs: number) =>
+      (await own([waiting(0, 5, 'standby'), waiting(ms, 5, 'standby')], roundTripMs))['stuck_ms']
+    assert.deepEqual([await after(40, 0), await after(600, 200), await after(800, 200)], [undefined, undefined, 800])
   })
 
   test('while a commit waits, queries PostgreSQL twice, and reports a stuck disk only if the WAL position has not advanced in between', async () => {

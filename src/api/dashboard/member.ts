@@ -1,3 +1,4 @@
+import { withDistance } from '../../cluster/distance.ts'
 import { waitJson } from '../../cluster/reports/waits.ts'
 import { progressDocument } from '../../cluster/reports/work-progress.ts'
 import { syncMode } from '../../cluster/settings/settings.ts'
@@ -25,7 +26,7 @@ export async function memberDocument(call: ReadingCall): Promise<JsonObject> {
   let look = await observer.recent(status, PATIENCE_MS)
   let stuck = noted(call, look)
   if (dashboard.commits.isUnsure) {
-    await clock.sleep(SECOND_LOOK_MS, call.signal)
+    await clock.sleep(withDistance(SECOND_LOOK_MS, 'message', control.insight), call.signal)
     look = await observer.fresh(control.status())
     stuck = noted(call, look)
   }
@@ -68,6 +69,7 @@ export async function memberDocument(call: ReadingCall): Promise<JsonObject> {
       ...(window ? { recovery_window: windowDocument(window) } : {}),
       ...(now.backups ? { backups: { age_seconds: now.backups.ageSeconds } } : {}),
       ...(insight.routers ? { routers: insight.routers().toSorted() } : {}),
+      ...(insight.roundTrips ? { round_trips_ms: insight.roundTrips() } : {}),
       ...(warmth ? { warmth: { ...warmth } } : {}),
       ...(otherSite ? { other_site: otherSiteDocument(otherSite) } : {}),
       ...(serverLog ? { server_log: serverLog } : {}),
@@ -117,8 +119,8 @@ async function commitSettingsOf({ control, clock, signal }: ReadingCall): Promis
   )
 }
 
-function noted({ dashboard }: ReadingCall, look: Look): Stuck | null {
-  return look.kind === 'observed' ? dashboard.commits.note(look.observation) : null
+function noted({ dashboard, control }: ReadingCall, look: Look): Stuck | null {
+  return look.kind === 'observed' ? dashboard.commits.note(look.observation, control.insight) : null
 }
 
 function upstreamOf(observation: Observation | null): string | null {

@@ -1,3 +1,4 @@
+import { withDistance } from '../../cluster/distance.ts'
 import { raftAddressOf } from '../../cluster/keys/member.ts'
 import { lockOwner, memberNamed } from '../../cluster/keys/view.ts'
 import { parseJson } from '../../cluster/text/json.ts'
@@ -15,9 +16,10 @@ import { CommitWatch } from './commit-watch.ts'
 import { Viewers } from './live.ts'
 import { memberDocument } from './member.ts'
 
-/** A member that has not answered within this time counts as silent. */
+/** A member that has not answered within this time, plus that of the network, counts as silent. */
 const ASK_LIMIT_MS = 1_500
 const SERVER_LIMIT_MS = 800
+const SERVER_WORK_MS = 300
 /** All requests within this time get the same answer, so sixteen open pages cost as much as one. */
 const SHARED_FOR_MS = 900
 /** An open page asks every second or two. So if a member's last answer is newer than this, it has been polled without a break since. */
@@ -107,12 +109,13 @@ export class Dashboard {
     const known = new Map(view.members.map(({ name, data }) => [name, { apiUrl: data.apiUrl, silentForMs: 0 }]))
     const lostMembers = control.insight.lostMembers()
     for (const lost of lostMembers) known.set(lost.name, { apiUrl: lost.apiUrl, silentForMs: lost.goneForMs })
+    const limitMs = withDistance(ASK_LIMIT_MS, 'request', control.insight)
     const strays = onItsOwn(
       call,
-      ASK_LIMIT_MS,
+      Math.max(limitMs, serverLimitMs(call)),
       async (budget) => (await control.insight.strayPrimaries?.(budget)) ?? [],
     )
-    const answers = await onItsOwn(call, ASK_LIMIT_MS, (budget) =>
+    const answers = await onItsOwn(call, limitMs, (budget) =>
       Promise.all(
         [...known].map(([name, { apiUrl, silentForMs }]) =>
           name === teller ? this.#own(call, apiUrl) : this.#other(call, { name, apiUrl, silentForMs }, budget),
@@ -155,7 +158,7 @@ export class Dashboard {
    */
   async #withFreshView(call: ReadingCall, facts: ClusterFacts): Promise<ClusterFacts> {
     if (!needsFreshView(facts)) return facts
-    const view = await onItsOwn(call, SERVER_LIMIT_MS, async (budget) => call.control.insight.freshView?.(budget))
+    const view = await onItsOwn(call, serverLimitMs(call), async (budget) => call.control.insight.freshView?.(budget))
     return view ? { ...facts, view, storeHeardMsAgo: 0 } : facts
   }
 
@@ -167,7 +170,7 @@ export class Dashboard {
   ): Promise<ServerRole | null> {
     const isSilent = members.some(({ name, report }) => name === owner && report === null)
     if (owner === null || !isSilent || members.some(({ report }) => report?.holdsLock === true)) return null
-    return onItsOwn(call, SERVER_LIMIT_MS, (budget) => call.control.insight.serverRole(owner, budget))
+    return onItsOwn(call, serverLimitMs(call), (budget) => call.control.insight.serverRole(owner, budget))
   }
 
   async #own(call: ReadingCall, apiUrl: string | null): Promise<Answered> {
@@ -220,4 +223,9 @@ export class Dashboard {
     this.#silences.set(name, silence)
     return silence
   }
+}
+
+/** The limit for a new session with PostgreSQL or the DCS. It grows only as far as it must, because `matriarchctl` waits 5 s for the whole survey. */
+function serverLimitMs({ control }: ReadingCall): number {
+  return Math.max(SERVER_LIMIT_MS, withDistance(SERVER_WORK_MS, 'login', control.insight))
 }

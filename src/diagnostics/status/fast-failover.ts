@@ -8,6 +8,7 @@ import {
 import { memberNamed } from '../../cluster/keys/view.ts'
 import { spanText } from '../../cluster/text/quantities.ts'
 import { type ClusterFacts, leaderOf } from './facts.ts'
+import type { NetworkDelay } from './network-delay.ts'
 import { type Found, way } from './ways.ts'
 
 /**
@@ -15,7 +16,7 @@ import { type Found, way } from './ways.ts'
  * checkpoint.
  */
 const JUDGED_AFTER_SECONDS = 600
-/** The time from the end of the timeout to the first commit. It is typical of a silent host without load; see bench/results/failover.md. */
+/** The time from the end of the timeout to the first commit. It is typical of a silent host on a LAN without load; see bench/results/failover.md. */
 const TAKEOVER_MS = 500
 
 /**
@@ -72,11 +73,11 @@ function armedTimeoutMs(facts: ClusterFacts, state: FastFailoverState | null): n
 }
 
 /** How long commits would stop after the loss of the leader. */
-export function failoverDelay(facts: ClusterFacts): string {
+export function failoverDelay(facts: ClusterFacts, { ms, caveat }: NetworkDelay = { ms: 0, caveat: '' }): string {
   const timeoutMs = armedTimeoutMs(facts, stateOfLeader(facts))
   return timeoutMs === null
-    ? `within about ${spanText(facts.settings.ttlMs)}`
-    : `after about ${(timeoutMs + TAKEOVER_MS) / 1000} s (fast failover is armed)`
+    ? `within about ${spanText(facts.settings.ttlMs + ms)}${caveat}`
+    : `after about ${(timeoutMs + TAKEOVER_MS + ms) / 1000} s (fast failover is armed)${caveat}`
 }
 
 /** The timeout, the voters and the heartbeat statistics, for `doctor`. Returns `null` if fast failover is not armed. */

@@ -16,6 +16,7 @@ import {
 } from './facts.ts'
 import { failoverDelay } from './fast-failover.ts'
 import { type Forecast, hostsOf, type Layout, OBSTACLES, outcomeOf, standbysNeeded } from './forecast.ts'
+import { networkDelay } from './network-delay.ts'
 import { mayRealDataBeOutside } from './outsiders.ts'
 import { hostAt, votesOf } from './raft-group.ts'
 import { backlogText, brokenLinks, followsLate, lateStandbysText } from './slow-failover.ts'
@@ -165,7 +166,7 @@ export function ifLeaderIsLost(facts: ClusterFacts): string | null {
   if (writes === 'stop')
     return `${start} ${leaders.length === 0 ? 'no failover' : `${names} would lead but take no writes`}, because ${because}.${remedy}`
   const takeover = (): string =>
-    `${names} takes over, ${failoverDelay(facts)}${backlogText(facts, leader.name, leaders)}; ${lossOf(facts, leader, leaders).text}`
+    `${names} takes over, ${failoverDelay(facts, networkDelay(facts, leader.name, leaders))}${backlogText(facts, leader.name, leaders)}; ${lossOf(facts, leader, leaders).text}`
   if (writes === 'continue') return `${start} ${takeover()}.`
   // During a change of leader no likely outcome is given, because the former leader may have commits beyond all reported WAL positions.
   const isCurrent = hearsStore(facts) && !isLeaderChanging(facts, leader)

@@ -96,6 +96,8 @@ export interface MemberReport {
   readonly otherSite?: OtherSiteReport | null
   /** The file that the logging collector of its PostgreSQL writes. Releases up to 5.4 do not send this. */
   readonly serverLog?: string | null
+  /** Its round trips to the other members, in milliseconds. Releases up to 5.4 do not send them. */
+  readonly roundTrips?: ReadonlyMap<string, number>
   /** Its clock, in milliseconds since 1970. */
   readonly wallMs: number | null
 }
@@ -213,6 +215,11 @@ export function readReport(document: Json | undefined): MemberReport | null {
       : null,
     otherSite: readOtherSiteReport(own.in('other_site')),
     serverLog: own.text('server_log'),
+    roundTrips: new Map(
+      Object.entries(own.object('round_trips_ms')).flatMap(([name, ms]) =>
+        typeof ms === 'number' && ms >= 0 ? [[name, ms]] : [],
+      ),
+    ),
     wallMs: own.number('now'),
   }
 }

@@ -1,3 +1,4 @@
+import { withDistance } from '../../cluster/distance.ts'
 import { isSyncLeader, isSyncMember } from '../../cluster/keys/sync-state.ts'
 import { memberNamed } from '../../cluster/keys/view.ts'
 import { endlessWait, type Wait } from '../../cluster/reports/waits.ts'
@@ -98,7 +99,7 @@ async function findOnlyDelayed(c: Scope): Promise<CatchUpVerdict | null> {
     .map(({ name }): Standby => ({ name, lsn: null, timeline: null, state: 'delayed' }))
   if (!needsStandbys(c) || !verdictOn(suspects)) return null
   const haveAnswered = (some: readonly Standby[]) => suspects.every(({ name }) => some.some((one) => one.name === name))
-  return verdictOn(await askStandbys(c, ASK_DELAYED_MS, haveAnswered))
+  return verdictOn(await askStandbys(c, withDistance(ASK_DELAYED_MS, 'request', c.peers), haveAnswered))
 }
 
 /**

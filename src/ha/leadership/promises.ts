@@ -1,3 +1,4 @@
+import { withDistance } from '../../cluster/distance.ts'
 import { isSyncLeader, isSyncMember, votesNeeded } from '../../cluster/keys/sync-state.ts'
 import { boundedWait, type Wait } from '../../cluster/reports/waits.ts'
 import { elapsedMs, type Instant, later } from '../../cluster/time.ts'
@@ -76,7 +77,7 @@ async function askVoters(c: Scope, since: Instant): Promise<Promises> {
     (!needsOldPrimary(answers) &&
       voters.every((voter) => isSyncLeader(sync, voter.name) || answers.some((peer) => peer.name === voter.name)))
   // A silent voter must not hold up the next question to the others. A slow one gets more time with each round.
-  const limitMs = Math.max(FIRST_ANSWER_MS, waitedMs)
+  const limitMs = Math.max(withDistance(FIRST_ANSWER_MS, 'request', c.peers), waitedMs)
   const answers = await withBudget(c.clock, limitMs, c.signal, ({ signal }) =>
     askMembersUntil({ ...c, signal }, voters, isEnough),
   )

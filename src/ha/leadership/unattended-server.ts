@@ -1,3 +1,4 @@
+import { withDistance } from '../../cluster/distance.ts'
 import { isVersionBelow, type Member } from '../../cluster/keys/member.ts'
 import { leaderMember } from '../../cluster/keys/view.ts'
 import { memberAddress } from '../../cluster/reports/member-rows.ts'
@@ -37,6 +38,7 @@ export async function unattendedServer(
     | 'recovery'
     | 'sql'
     | 'probes'
+    | 'peers'
     | 'fastFailover'
   >,
   stopped: Promise<readonly string[]> = Promise.resolve([]),
@@ -80,13 +82,14 @@ function isSender({ server, sign }: Suspect, seen: Observation | null): boolean 
 
 /** A primary cannot become a standby without ending its streams. So while one lasts, any reply to a new connection is that of a primary. */
 async function repliesWhileStreaming(
-  c: Pick<Cycle, 'clock' | 'signal' | 'probes' | 'fastFailover'>,
+  c: Pick<Cycle, 'clock' | 'settings' | 'signal' | 'probes' | 'peers' | 'fastFailover'>,
   { name, server }: Suspect,
   seen: Observation | null,
 ): Promise<boolean> {
   const url = server.kind === 'member' && seen && streamsFrom(seen, server.member) ? server.member.data.connUrl : null
   if (url === null || name === c.fastFailover?.revokedLeader()) return false
-  return (await withBudget(c.clock, FORMER_LEADER_MS, c.signal, (budget) => c.probes.reaches(url, budget))) === true
+  const limitMs = Math.min(withDistance(FORMER_LEADER_MS, 'greeting', c.peers), c.settings.retryTimeoutMs)
+  return (await withBudget(c.clock, limitMs, c.signal, (budget) => c.probes.reaches(url, budget))) === true
 }
 
 const mayWrite = (role: RoleAfterPause): boolean => role !== 'standby' && role !== 'not-running'
@@ -105,14 +108,14 @@ function unlessHandedOver(
 }
 
 function roleOf(
-  c: Pick<Cycle, 'settings' | 'memory' | 'clock' | 'signal' | 'recovery' | 'fastFailover'>,
+  c: Pick<Cycle, 'settings' | 'memory' | 'clock' | 'signal' | 'recovery' | 'peers' | 'fastFailover'>,
   { sign, server, isPrimary }: Suspect,
 ): Promise<RoleAfterPause> {
   // The voters probe a revoked leader beside the election, so that a silent one delays nothing (fast-failover/fence-check.ts).
   const isRevoked = server.kind === 'member' && server.member.name === c.fastFailover?.revokedLeader()
   if (isRevoked) return Promise.resolve('not-running')
-  const limitMs =
-    sign === 'left-in-pause' || isPrimary ? Math.min(PATIENT_MS, c.settings.retryTimeoutMs) : FORMER_LEADER_MS
+  const workMs = sign === 'left-in-pause' || isPrimary ? PATIENT_MS : FORMER_LEADER_MS
+  const limitMs = Math.min(withDistance(workMs, 'login', c.peers), c.settings.retryTimeoutMs)
   const question = sign === 'left-in-pause' ? 'roleAfterPause' : 'roleOf'
   return withBudget(c.clock, limitMs, c.signal, (budget) => c.recovery[question](server, budget.signal))
 }

@@ -1,3 +1,4 @@
+import { withDistance } from '../../cluster/distance.ts'
 import { leaderMember, memberNamed } from '../../cluster/keys/view.ts'
 import { elapsedMs, later } from '../../cluster/time.ts'
 import { withBudget } from '../../ports/clock.ts'
@@ -6,8 +7,9 @@ import { successorsToAsk } from '../leadership/succession.ts'
 import type { Cycle, Ha } from '../world.ts'
 
 const ASK_MS = 2000
-/** The time limit of a probe. It fits into the shortest `retry_timeout`, which is the time limit of the member that asks. */
+/** The time limit of a probe on a LAN. It fits into the shortest `retry_timeout`, which is the time limit of the member that asks. */
 const ANSWER_MS = 700
+const REPLY_MS = 300
 const POLL_MS = 20
 /** The result of a test write is reused for this long. A test write that has been running for this long counts as failed. */
 const DISK_MS = 5000
@@ -18,7 +20,8 @@ export function askWitnesses(
   members: readonly PeerAddress[],
   question: ProbeQuestion,
 ): Promise<readonly ProbeAnswer[]> {
-  return withBudget(c.clock, Math.min(ASK_MS, c.memory.settings.retryTimeoutMs), c.signal, (budget) =>
+  const limitMs = withDistance(withDistance(ASK_MS, 'greeting', c.peers), 'request', c.peers)
+  return withBudget(c.clock, Math.min(limitMs, c.memory.settings.retryTimeoutMs), c.signal, (budget) =>
     Promise.all(members.map((member) => c.peers.probe(member, question, budget))),
   )
 }
@@ -28,12 +31,20 @@ export function askWitnesses(
  * members that run Patroni or an older release. A port that it cannot reach proves nothing, because its own network may be at fault.
  */
 export async function areSuccessorsSlow(
-  { name, clock, memory, signal, probes }: Pick<Cycle, 'name' | 'clock' | 'memory' | 'signal' | 'probes'>,
+  {
+    name,
+    clock,
+    memory,
+    signal,
+    probes,
+    peers,
+  }: Pick<Cycle, 'name' | 'clock' | 'memory' | 'signal' | 'probes' | 'peers'>,
   view: Cycle['view'],
 ): Promise<boolean> {
   const { settings } = memory
   const urls = successorsToAsk({ name, view, settings }).map((one) => memberNamed(view, one.name)?.data.connUrl ?? '')
-  const results = await withBudget(clock, Math.min(ASK_MS, settings.retryTimeoutMs), signal, (budget) =>
+  const limitMs = Math.min(withDistance(ASK_MS, 'greeting', peers), settings.retryTimeoutMs)
+  const results = await withBudget(clock, limitMs, signal, (budget) =>
     Promise.all(
       urls
         .filter((url) => URL.canParse(url))
@@ -50,7 +61,7 @@ export async function areSuccessorsSlow(
   return results.some(({ accepts }) => accepts) && results.every(({ answers }) => answers === false)
 }
 
-type WitnessScope = Pick<Ha, 'clock' | 'memory' | 'probes' | 'dcs'>
+type WitnessScope = Pick<Ha, 'clock' | 'memory' | 'probes' | 'dcs' | 'peers'>
 
 /** Answers the questions of a primary that suspects a stall. Callers at the same time share one probe. */
 export class Witness {
@@ -72,18 +83,21 @@ export class Witness {
 }
 
 /** Tries to connect to the leader. Its address comes from the DCS, never from the caller. */
-async function reachLeader({ clock, memory, probes }: WitnessScope, signal: AbortSignal): Promise<ProbeAnswer> {
+async function reachLeader({ clock, memory, probes, peers }: WitnessScope, signal: AbortSignal): Promise<ProbeAnswer> {
   const { view } = memory.store
   const connUrl = view && leaderMember(view)?.data.connUrl
   if (!connUrl) return 'unavailable'
-  const isReached = await withBudget(clock, ANSWER_MS, signal, (budget) => probes.reaches(connUrl, budget))
+  // The result must reach the leader within its `retry_timeout`, or a blocked port would never be reported.
+  const awaitedMs = memory.settings.retryTimeoutMs - withDistance(REPLY_MS, 'request', peers)
+  const limitMs = Math.max(ANSWER_MS, Math.min(withDistance(ANSWER_MS, 'greeting', peers), awaitedMs))
+  const isReached = await withBudget(clock, limitMs, signal, (budget) => probes.reaches(connUrl, budget))
   return isReached === null ? 'unavailable' : isReached ? 'passed' : 'failed'
 }
 
 /** A DCS that is out of space still answers reads, but no member can take the lock in it. So the last write of the member key counts too. */
-async function reachDcs({ clock, memory, dcs }: WitnessScope, signal: AbortSignal): Promise<ProbeAnswer> {
+async function reachDcs({ clock, memory, dcs, peers }: WitnessScope, signal: AbortSignal): Promise<ProbeAnswer> {
   if (memory.store.view === null || memory.report.failedWrites > 0) return 'failed'
-  const read = await withBudget(clock, ANSWER_MS, signal, (budget) => dcs.load(budget))
+  const read = await withBudget(clock, withDistance(ANSWER_MS, 'dcs', peers), signal, (budget) => dcs.load(budget))
   return read.kind === 'done' ? 'passed' : 'pending'
 }
 

@@ -1,0 +1,104 @@
+import { connect } from 'node:net'
+import type { Member } from '../cluster/keys/member.ts'
+import { memberAddress } from '../cluster/reports/member-rows.ts'
+import { elapsedMs, type Instant } from '../cluster/time.ts'
+import { ADDRESS_ATTEMPT_MS } from '../http/client.ts'
+import { type Clock, withBudget } from '../ports/clock.ts'
+import type { Job } from '../ports/scheduler.ts'
+
+const ATTEMPT_MS = 3000
+/** TCP repeats a lost first packet after this time, so a longer handshake does not show the distance. */
+const RESENT_MS = 1000
+/** A round trip counts as longer than before only if this many handshakes in a row show it. */
+const SAMPLES = 3
+/** A member's round trip outlasts its key, because an election still asks the server of a former leader. */
+const KEPT_MS = 600_000
+
+interface Server {
+  readonly name: string
+  readonly host: string
+  readonly port: number
+}
+
+/**
+ * Measures the round trip to each other member by a TCP handshake with its PostgreSQL port. The kernel answers that, so the result does not
+ * depend on that member's load, agent or release.
+ */
+export class RoundTrips {
+  readonly #clock: Clock
+  readonly #time: typeof timeHandshake
+  readonly #known = new Map<string, { readonly ms: number; readonly at: Instant }>()
+
+  constructor(clock: Clock, time = timeHandshake) {
+    this.#clock = clock
+    this.#time = time
+  }
+
+  /** Whole milliseconds, by the member's name. */
+  get byMember(): Readonly<Record<string, number>> {
+    return Object.fromEntries([...this.#known].map(([name, { ms }]) => [name, ms]))
+  }
+
+  get longestMs(): number {
+    return Math.max(0, ...Object.values(this.byMember))
+  }
+
+  job(others: () => readonly Member[]): Job {
+    const servers = (): readonly Server[] =>
+      others().flatMap((member) => {
+        const { host, port } = memberAddress(member)
+        return host && port && port < 65536 ? [{ name: member.name, host, port }] : []
+      })
+    return { key: () => JSON.stringify(servers()), run: (signal) => this.measure(servers(), signal) }
+  }
+
+  async measure(servers: readonly Server[], signal: AbortSignal): Promise<{ readonly failed: boolean }> {
+    await Promise.all(servers.map((server) => this.#measureOne(server, signal)))
+    for (const [name, { at }] of this.#known) if (elapsedMs(at, this.#clock.now()) > KEPT_MS) this.#known.delete(name)
+    return { failed: servers.some(({ name }) => !this.#known.has(name)) }
+  }
+
+  async #measureOne(server: Server, signal: AbortSignal): Promise<void> {
+    const knownMs = this.#known.get(server.name)?.ms ?? 0
+    const samples: number[] = []
+    const mayHaveRisen = (): boolean => samples.length < SAMPLES && Math.min(...samples) > knownMs + noiseMs(knownMs)
+    for (let attempts = 0; mayHaveRisen(); attempts++) {
+      if (attempts === 2 * SAMPLES) return
+      const sample = await withBudget(this.#clock, ATTEMPT_MS, signal, (budget) =>
+        this.#time(server, this.#clock, budget.signal),
+      )
+      if (sample === null) return
+      if (sample.ms < RESENT_MS && sample.starvedMs <= noiseMs(sample.ms)) samples.push(sample.ms)
+    }
+    const leastMs = Math.min(...samples)
+    const ms = Math.abs(leastMs - knownMs) <= noiseMs(knownMs) ? knownMs : Math.floor(leastMs)
+    this.#known.set(server.name, { ms, at: this.#clock.now() })
+  }
+}
+
+/** A difference of this size is ignored, so that the forecast for an unchanged network stays the same. */
+const noiseMs = (ms: number): number => Math.max(2, ms / 10)
+
+/**
+ * A refusal takes one round trip too. Nothing is sent, so PostgreSQL logs no error.
+ * @returns the time without the lookup of the name, and for how much of it this agent could not run; `null`: the host did not answer
+ */
+export function timeHandshake(
+  { host, port }: Pick<Server, 'host' | 'port'>,
+  clock: Clock,
+  signal: AbortSignal,
+): Promise<{ readonly ms: number; readonly starvedMs: number } | null> {
+  return new Promise((resolve) => {
+    let sentAt = clock.now()
+    // Without this call, the clock would date the waits since its last look to the time of the handshake.
+    clock.starvedMs?.(sentAt)
+    const socket = connect({ host, port, signal, autoSelectFamilyAttemptTimeout: ADDRESS_ATTEMPT_MS })
+    const answered = (): void => {
+      resolve({ ms: elapsedMs(sentAt, clock.now()), starvedMs: clock.starvedMs?.(sentAt) ?? 0 })
+      socket.destroy()
+    }
+    socket.on('connectionAttempt', () => (sentAt = clock.now()))
+    socket.on('connect', answered)
+    socket.on('error', ({ code }: NodeJS.ErrnoException) => (code === 'ECONNREFUSED' ? answered() : resolve(null)))
+  })
+}
