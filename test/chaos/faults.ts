@@ -19,6 +19,7 @@ import {
 } from './gray-faults.ts'
 import { losePower, pauseHost, rebuild, revertDisk, type Stage } from './host-faults.ts'
 import { FAULTS, type FaultName, type PlannedFault } from './plan.ts'
+import { limitCpu, limitMemory } from './pressure.ts'
 import { PORTS } from './quick-start.ts'
 import { delaySyncs } from './syncs.ts'
 import type { World } from './world.ts'
@@ -57,6 +58,10 @@ const POWER = new Set<FaultName>([
 ])
 const MEMBER_PROCESS = new Set<FaultName>([
   'kill-agent',
+  'kill-agents',
+  'freeze-agents',
+  'cpu-pressure',
+  'memory-pressure',
   'kill-postmaster',
   'kill-host',
   'freeze-agent',
@@ -75,6 +80,7 @@ const UNBOUNDED = new Set<FaultName>([
   'full-disk',
   'hang-disk',
   'slow-sync',
+  'memory-pressure',
   'freeze-postgres',
   'block-port',
   'crash-loop',
@@ -89,13 +95,13 @@ const STORE_PROCESS = new Set<FaultName>(['kill-store', 'freeze-store', 'freeze-
 export function exclusiveHosts(kind: FaultName, target: Target): readonly string[] {
   if (POWER.has(kind)) return target.members.flatMap(({ name }) => [name, `disk of ${name}`])
   const disk = MEMBER_DISK.has(kind) ? [`disk of ${target.member.name}`] : []
-  if (MEMBER_PROCESS.has(kind)) return [target.member.name, ...disk]
+  if (MEMBER_PROCESS.has(kind)) return [...target.members.map(({ name }) => name), ...disk]
   return STORE_PROCESS.has(kind) ? target.stores.map(({ name }) => name) : disk
 }
 
 /** Whether the fault kills the agent on purpose. Such an agent is not restarted automatically while the fault lasts. */
 export function endsAgent(kind: FaultName): boolean {
-  return kind === 'kill-agent' || kind === 'kill-host' || kind === 'read-only-disk' || POWER.has(kind)
+  return ['kill-agent', 'kill-agents', 'kill-host', 'read-only-disk'].includes(kind) || POWER.has(kind)
 }
 
 /** These are set up by SQL, which fails while the cluster is under another fault or recovers from one. */
@@ -153,10 +159,8 @@ const BEGIN: Readonly<Record<FaultName, Begin>> = {
     world.network.slow(nameOf(target), { kind: 'delay', ms: Math.round(between(20, 400, strength)) }),
   throttle: (world, { member }, { strength }) =>
     world.network.slow(member.name, { kind: 'throttle', kbit: Math.round(between(64, 512, strength)) }),
-  'kill-agent': (_, { member }) => {
-    member.signalAgent('SIGKILL')
-    return () => started(member)
-  },
+  'kill-agent': killAgents,
+  'kill-agents': killAgents,
   'kill-postmaster': (_, { member }) => {
     const pid = member.postmasterPid()
     if (pid !== null) signalAll([pid], 'SIGKILL')
@@ -172,10 +176,12 @@ const BEGIN: Readonly<Record<FaultName, Begin>> = {
       for (const store of stores) await store.launch()
     }
   },
-  'freeze-agent': (_, { member }) => {
-    member.signalAgent('SIGSTOP')
-    return () => member.signalAgent('SIGCONT')
-  },
+  'freeze-agent': freezeAgents,
+  'freeze-agents': freezeAgents,
+  'cpu-pressure': (world, { member }, { strength }) =>
+    limitCpu(world.namespaceOf(member.name), between(0.3, 0.05, strength)),
+  'memory-pressure': (world, { member }, { strength }) =>
+    limitMemory(world.namespaceOf(member.name), between(64, 16, strength)),
   'freeze-postmaster': (_, { member }) => freezePostgres(member, 'postmaster'),
   'freeze-postgres': (_, { member }) => freezePostgres(member, 'all processes'),
   'freeze-host': (world, { member }) => pauseHost(world, member, 0),
@@ -218,6 +224,20 @@ async function switchOver(world: World, { member, isPrimary }: Target): Promise<
   // The answer comes only after the switchover, so it is not awaited. A refusal is fine, because the cluster may be unwell.
   void leader?.rest('POST', '/switchover', { leader: leader.name, ...candidate }, 1000)
   return () => {}
+}
+
+function killAgents(_: World, { members }: Target): End {
+  for (const member of members) member.signalAgent('SIGKILL')
+  return async () => {
+    for (const member of members) await started(member)
+  }
+}
+
+function freezeAgents(_: World, { members }: Target): End {
+  for (const member of members) member.signalAgent('SIGSTOP')
+  return () => {
+    for (const member of members) member.signalAgent('SIGCONT')
+  }
 }
 
 function freezeStores(_: World, { stores }: Target): End {

@@ -6,6 +6,7 @@ import { Disk, removeLeftOverDisks } from '../harness/disk.ts'
 import { filterScript } from '../harness/network.ts'
 import { command } from '../harness/shell.ts'
 import { libraryOfFaketime } from '../harness/wall-clock.ts'
+import { tryControlGroups } from './pressure.ts'
 
 /** The capabilities of this machine. Each is `true`, or the reason why it is missing. */
 export interface Machine {
@@ -20,6 +21,8 @@ export interface Machine {
   readonly disk: true | string
   /** Such a disk, and a C compiler for the library that slows and stops syncs. */
   readonly syncs: true | string
+  /** cgroup v1: a host that is short of CPU time or memory. */
+  readonly groups: true | string
   /** Whether libfaketime is installed. `faketime` is its path, or `null`. */
   readonly clock: true | string
   readonly faketime: string | null
@@ -49,13 +52,16 @@ async function lookAtMachine(scratch: string): Promise<Machine> {
     const filter = await permitted(inside('nft', '-f', '-'), script)
     const onLoopback = (...words: string[]): readonly string[] =>
       inside('tc', 'qdisc', 'replace', 'dev', 'lo', 'root', ...words)
-    const delay = await DelayLine.open(name, '127.0.0.1').then((line) => line.close()).then(() => true as const, reasonOf)
+    const delay = await DelayLine.open(name, '127.0.0.1')
+      .then((line) => line.close())
+      .then(() => true as const, reasonOf)
     const throttle = await permitted(onLoopback('tbf', 'rate', '1mbit', 'burst', '10k', 'latency', '50ms'))
     const disk = await tryDisk(scratch)
     const syncs = disk === true ? await permitted(['cc', '--version']) : disk
+    const groups = await tryControlGroups().then(() => true as const, reasonOf)
     const faketime = libraryOfFaketime()
     const clock = faketime === null ? 'libfaketime is not installed' : (true as const)
-    return { namespaces: true, filter, delay, throttle, disk, syncs, clock, faketime }
+    return { namespaces: true, filter, delay, throttle, disk, syncs, groups, clock, faketime }
   } finally {
     await command(['ip', 'netns', 'del', name])
   }
@@ -79,6 +85,7 @@ function nothing(reason: string): Machine {
     throttle: reason,
     disk: reason,
     syncs: reason,
+    groups: reason,
     clock: reason,
     faketime: null,
   }

@@ -71,6 +71,7 @@ test('a kind of fault that this machine cannot inject is left out of the plan, w
     throttle: true,
     disk: true,
     syncs: true,
+    groups: true,
     clock: true,
     faketime: '/usr/lib/libfaketime.so.1',
   }

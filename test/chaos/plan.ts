@@ -2,7 +2,7 @@ import type { Rng } from '../simulation/engine/random.ts'
 import type { Machine } from './machine.ts'
 
 /** What part of the machine a fault needs; see Machine. */
-export type Need = 'filter' | 'delay' | 'throttle' | 'disk' | 'syncs' | 'clock' | 'nothing'
+export type Need = 'filter' | 'delay' | 'throttle' | 'disk' | 'syncs' | 'groups' | 'clock' | 'nothing'
 
 interface FaultKind {
   readonly needs: Need
@@ -63,6 +63,10 @@ const HOST_FAULTS = {
   'failover-in-restartpoint': { needs: 'syncs', target: 'hosts', lasts: [0, 3], weight: 4 },
   'slow-sync': { needs: 'syncs', target: 'member', lasts: [15, 45], weight: 7 },
   'pause-host': { needs: 'nothing', target: 'member', lasts: [2, 15], weight: 6 },
+  'kill-agents': { needs: 'nothing', target: 'hosts', lasts: [1, 10], weight: 3 },
+  'freeze-agents': { needs: 'nothing', target: 'hosts', lasts: [2, 10], weight: 3 },
+  'cpu-pressure': { needs: 'groups', target: 'member', lasts: [5, 30], weight: 3 },
+  'memory-pressure': { needs: 'groups', target: 'member', lasts: [5, 30], weight: 3 },
   'cut-link': { needs: 'filter', target: 'member', lasts: [5, 30], weight: 1 },
 } as const satisfies Readonly<Record<string, FaultKind>>
 
@@ -95,7 +99,7 @@ export const FIXED_ROLE: Partial<Record<FaultName, PlannedFault['on']>> = {
 /** Returns how many members of a cluster of `size` a fault hits. */
 export function hostsHit(kind: FaultName, size: number, strength: number): number {
   const between = (least: number, most: number): number => least + Math.floor(strength * (most - least + 1))
-  if (kind === 'power-loss-many') return between(2, size)
+  if (kind === 'power-loss-many' || kind === 'kill-agents' || kind === 'freeze-agents') return between(2, size)
   if (kind === 'rebuild-minority') return between(1, Math.floor(size / 2))
   if (kind === 'failover-in-restartpoint') return size
   // With `rebuild-majority` the members that are not rebuilt lose power.
