@@ -1,8 +1,6 @@
 import { execFile } from 'node:child_process'
 import { cpus, loadavg } from 'node:os'
 import { parseArgs } from 'node:util'
-import { STALL_CAUSES } from '../src/cluster/reports/progress.ts'
-import { causeWords } from '../src/diagnostics/stall-words.ts'
 import { exitAfterOutput } from '../src/system/exit.ts'
 import { type Machine, tryMachine } from '../test/chaos/machine.ts'
 import { DrillClients } from '../test/harness/drill-clients.ts'
@@ -12,7 +10,6 @@ import { serverUser } from '../test/harness/server-user.ts'
 import { Bench, HEAL_MS, slowly } from './bench.ts'
 import { messageOf, positive, say, whole } from './command-line.ts'
 import { DEFAULT_TIMING } from './conditions.ts'
-import { forecastOn } from './gray/forecast.ts'
 import { destroyAllOnInterrupt } from './interrupt.ts'
 import { watchLogs } from './logs.ts'
 import { probe } from './probe.ts'
@@ -115,7 +112,7 @@ async function measureRow(
   }
 }
 
-/** An alarm is an exit code other than 0, or a stall that is shown as the last incident. */
+/** An alarm is an exit code other than 0, or any incident since the bootstrap. */
 async function countAlarms(bench: Bench, calls: number): Promise<number> {
   await bench.ready()
   tell(`the cluster is ready:\n${(await forecast(bench, await bench.healthy())).screen}`)
@@ -125,7 +122,7 @@ async function countAlarms(bench: Bench, calls: number): Promise<number> {
     bench.cluster.members.map(async (member) => {
       while (begun++ < calls) {
         const { isWell, screen } = await status(bench, member)
-        if (!isWell || STALL_CAUSES.some((cause) => screen.replace(/\s+/g, ' ').includes(causeWords(cause))))
+        if (!isWell || /^LAST +(?! |New cluster)/m.test(screen))
           tell(`alarm ${++alarms}, on ${member.name}:\n${screen}`)
       }
     }),
@@ -137,12 +134,12 @@ async function countAlarms(bench: Bench, calls: number): Promise<number> {
 
 async function losePrimary(bench: Bench): Promise<Loss> {
   await bench.ready()
-  const { ms: forecastMs, screen } = await forecast(bench, await bench.healthy())
+  const { ms: forecastMs } = await forecast(bench, await bench.healthy())
   const figures = await probe(bench, {
     waitsForLease: true,
     act: async (old, { repair }) => repair(await bench.silence(old)),
   })
-  tell(`${forecastOn(screen)} ${JSON.stringify(figures)}`)
+  tell(JSON.stringify({ forecastMs, ...figures }))
   const { gapMs = Number.NaN, lost, dualWriteMs } = figures
   if (lost !== 0 || dualWriteMs !== 0) throw new Error('commits were lost, or two members took writes')
   return { forecastMs, gapMs }
@@ -152,7 +149,7 @@ async function losePrimary(bench: Bench): Promise<Loss> {
 function forecast(bench: Bench, member: Member): Promise<{ readonly ms: number; readonly screen: string }> {
   return slowly('status forecasts a fast failover', async () => {
     const { screen } = await status(bench, member)
-    const time = /takes over, after about ([\d.]+) s/.exec(forecastOn(screen))?.[1]
+    const time = /takes over, after about ([\d.]+) s/.exec(screen.replace(/\s+/g, ' '))?.[1]
     return time !== undefined && { ms: Math.round(Number(time) * 1000), screen }
   })
 }

@@ -460,6 +460,8 @@ export interface MemberReport {
     readonly store_silent?: boolean
     readonly action?: string | null
     readonly upstream?: string | null
+    /** The measured round trip to each other member */
+    readonly round_trips_ms?: Readonly<Record<string, number>>
     /** The time for which no commit has completed */
     readonly stuck_ms?: number
     /** Its postmaster was stopped by a signal and takes no new connections */

@@ -19,14 +19,14 @@ test('the forecast grows with the round trip between the survivors, whichever of
   }
   assert.equal(forecast({ n1: 200, n3: 0 }, { n1: 200, n2: 0 }), 2)
   assert.equal(forecast({ n3: 'far' }, { n2: -80 }), 2)
-  assert.ok(forecast({ n3: 200 }, {}) > 4)
+  assert.ok(forecast({ n3: 200 }, {}) > 3)
   assert.equal(forecast({ n3: 200 }, {}), forecast({}, { n2: 200 }))
 })
 
 test('distant members that neither the majority nor a commit needs add nothing', () => {
   const others = { n3: at(96), n4: at(96), n5: at(96) }
   assert.equal(delay({ ...others, n2: at(96, { n3: 0, n4: 0, n5: 200 }) }).ms, 0)
-  assert.ok(delay({ ...others, n2: at(96, { n3: 0, n4: 200, n5: 200 }) }).ms > 2000)
+  assert.ok(delay({ ...others, n2: at(96, { n3: 0, n4: 200, n5: 200 }) }).ms > 1000)
 })
 
 test('the WAL that a standby must fetch counts from the start of its segment, and is named if a slow link would matter', () => {

@@ -4,8 +4,10 @@ import { bytesText } from '../../cluster/text/quantities.ts'
 import { type ClusterFacts, type HeardMember, heardMembers } from './facts.ts'
 import { followsLate } from './slow-failover.ts'
 
-/** The round trips in sequence from the end of the lease to the first commit, in quorum mode with the built-in Raft. Fetching WAL adds to them. */
-const FAILOVER_ROUND_TRIPS = 22
+/** The agents' round trips in sequence from the end of the lease to the promotion, with the built-in Raft. */
+const ELECTION_ROUND_TRIPS = 8
+/** Those of a standby's PostgreSQL until it confirms a commit, apart from the WAL: its login, the start of the stream and the timeline switch. */
+const STANDBY_ROUND_TRIPS = 15
 const MB = 1024 * 1024
 /** PostgreSQL's default. A standby that turns to a new primary fetches its last WAL segment again from the start. */
 const SEGMENT_BYTES = 16 * MB
@@ -36,7 +38,7 @@ export function networkDelay(facts: ClusterFacts, leader: string, winners: reado
       const nearestFirst = others.map((one) => roundTripMs(winner, one)).sort((a, b) => a - b)
       const majorityMs =
         nearestFirst.slice(0, facts.members.length >> 1).at(-1) ?? winner.report.roundTrips?.get(leader) ?? 0
-      const ms = FAILOVER_ROUND_TRIPS * Math.max(majorityMs, fetch?.tripMs ?? 0) + (fetch?.ms ?? 0)
+      const ms = ELECTION_ROUND_TRIPS * majorityMs + (fetch?.ms ?? 0)
       return { ms: Math.round(ms / 100) * 100, caveat: fetch?.caveat ?? '' }
     })
   return delays.sort((a, b) => b.ms - a.ms)[0] ?? { ms: 0, caveat: '' }
@@ -47,11 +49,8 @@ function roundTripMs(a: HeardMember, b: HeardMember): number {
   return a.report.roundTrips?.get(b.name) ?? b.report.roundTrips?.get(a.name) ?? 0
 }
 
-/** The WAL that a standby must get from the winner before it can confirm a commit. */
-function fetchOf(
-  standby: HeardMember,
-  winner: HeardMember,
-): NetworkDelay & { readonly bytes: number; readonly tripMs: number } {
+/** The time until a standby can confirm a commit of the winner, and the WAL that it must fetch first. */
+function fetchOf(standby: HeardMember, winner: HeardMember): NetworkDelay & { readonly bytes: number } {
   const end = winner.report.lsn ?? 0
   const from = Math.min(end, standby.report.lsn ?? end)
   const bytes = end - from + (from % SEGMENT_BYTES)
@@ -62,5 +61,5 @@ function fetchOf(
   const caveat = mayMatter
     ? `, or later if the network is slow to carry ${bytesText(bytes)} of WAL to ${standby.name}`
     : ''
-  return { ms: trips * tripMs, caveat, bytes, tripMs }
+  return { ms: (STANDBY_ROUND_TRIPS + trips) * tripMs, caveat, bytes }
 }
