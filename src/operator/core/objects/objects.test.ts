@@ -7,7 +7,7 @@ import { RESTARTED_AT, secretOf } from '../names.ts'
 import { DEFAULT_SETTINGS, parseSettings } from '../settings.ts'
 import { budgets } from './budgets.ts'
 import { inheritedMetadata } from './metadata.ts'
-import { applianceConfiguration, podEnvironment } from './pod-environment.ts'
+import { applianceConfiguration, dynamicConfiguration, podEnvironment } from './pod-environment.ts'
 import { poolerObjects } from './pooler.ts'
 import { services } from './services.ts'
 import { statefulSet } from './stateful-set.ts'
@@ -35,6 +35,16 @@ test("local parameters such as shared_buffers go into each member's file, and al
 test('a new cluster has warm_standbys and rebuild_replicas switched on', () => {
   const { dcs } = applianceConfiguration(manifest({}), DEFAULT_SETTINGS)['bootstrap'] as { dcs: JsonObject }
   assert.deepEqual([dcs['warm_standbys'], dcs['rebuild_replicas']], [true, true])
+})
+
+test('only a new cluster gets a grace for its agents, and its manifest can set another', () => {
+  const graceOfNew = (spec: JsonObject) =>
+    (applianceConfiguration(manifest(spec), DEFAULT_SETTINGS)['bootstrap'] as { dcs: JsonObject }).dcs[
+      'fast_failover_agent_grace'
+    ]
+  assert.equal(graceOfNew({}), 10)
+  assert.equal(graceOfNew({ patroni: { dynamicConfig: { fast_failover_agent_grace: 0 } } }), 0)
+  assert.equal(dynamicConfiguration(manifest({}), DEFAULT_SETTINGS)['fast_failover_agent_grace'], undefined)
 })
 
 test('spec.env cannot override a variable such as SCOPE, by which the pods find their cluster', () => {

@@ -1,3 +1,4 @@
+import { AGENT_GRACE_MS } from '../../../cluster/keys/peer-lease.ts'
 import { isObject, type Json, type JsonObject } from '../../../cluster/text/json.ts'
 import { textAt } from '../fields.ts'
 import { DATA_MOUNT, type Manifest, type StandbySpec } from '../manifest/manifest.ts'
@@ -96,7 +97,12 @@ export function applianceConfiguration(manifest: Manifest, settings: Settings): 
     // These defaults reach only new clusters. An existing one keeps the `bootstrap` section that its pods have, and its dynamic configuration.
     bootstrap: {
       initdb,
-      dcs: { rebuild_replicas: true, warm_standbys: true, ...dynamicConfiguration(manifest, settings) },
+      dcs: {
+        rebuild_replicas: true,
+        warm_standbys: true,
+        fast_failover_agent_grace: AGENT_GRACE_MS.ofNewClusters / 1000,
+        ...dynamicConfiguration(manifest, settings),
+      },
     },
   }
 }
