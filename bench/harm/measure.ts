@@ -66,7 +66,7 @@ export async function measure(
       ...(await commitPatiently(address, options.everyMs, true)),
     })),
   )
-  const suspensions = countSuspensions(primary)
+  const suspensions = countSuspensions(primary.postmasterPid() ?? 0)
   const supervisors = cluster.members.map((member) =>
     repeat(LOOK_MS, () => (member.isRunning ? undefined : sleep(restartMs).then(() => member.start()))),
   )
@@ -158,8 +158,7 @@ function unlessServerLost(error: Error & { readonly code?: string }): void {
 }
 
 /** The guard logs no suspension, so this watches the state of the postmaster. */
-function countSuspensions(primary: Member): { readonly count: () => number; readonly stop: End } {
-  const postmaster = primary.postmasterPid() ?? 0
+export function countSuspensions(postmaster: number): { readonly count: () => number; readonly stop: End } {
   let count = 0
   let wasSuspended = false
   const timer = setInterval(() => {

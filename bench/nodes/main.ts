@@ -11,6 +11,7 @@ import { installChart, type Lab, startLab } from '../../test/nodes/lab.ts'
 import { MODES, type Mode, type Outcome, Scene } from '../../test/nodes/scene.ts'
 import { checkoutVersion } from '../bench.ts'
 import { messageOf, oneOf, positive, say } from '../command-line.ts'
+import { measureHarm } from './harm.ts'
 import { FAULT_NAMES, type PlannedFault, planMix, planRounds } from './plan.ts'
 import { takeOver } from './takeover.ts'
 
@@ -23,6 +24,7 @@ Needs root and cgroup v1: docs/development/nodes.md.
       --only A,B      default: power-loss,dead-kubelet,drain; all: ${FAULT_NAMES.join(', ')}
       --faults N      instead, a seeded mix of N faults of all kinds
       --seed TEXT     default: 1
+      --harm          instead, 150 busy clients under a CPU limit, and a kill of the primary's agent, --rounds times each
       --takeover      instead, upgrade the operator and then the image of a cluster of a release, and roll both back
       --from COMMIT   that release; default: ${PREVIOUS_RELEASE}
       --mode MODE     ${MODES.join(', ')}; default: synchronous
@@ -37,6 +39,7 @@ const OPTIONS = {
   only: { type: 'string', default: 'power-loss,dead-kubelet,drain' },
   faults: { type: 'string' },
   seed: { type: 'string', default: '1' },
+  harm: { type: 'boolean', default: false },
   takeover: { type: 'boolean', default: false },
   from: { type: 'string', default: PREVIOUS_RELEASE },
   mode: { type: 'string', default: 'synchronous' },
@@ -46,7 +49,8 @@ const OPTIONS = {
 } as const
 
 interface Run {
-  readonly plan: readonly PlannedFault[] | 'takeover'
+  readonly plan: readonly PlannedFault[] | 'takeover' | 'harm'
+  readonly rounds: number
   readonly release: string
   readonly mode: Mode
   readonly grace: number | undefined
@@ -71,11 +75,14 @@ async function main(): Promise<number> {
   const record = recorder(run)
   say(`starting the lab; its logs are in ${LOGS}`)
   const lab = await startLab(folder, run.grace)
-  const outcomes =
-    run.plan === 'takeover'
-      ? await measureTakeover(lab, folder, run, record)
-      : await measureFaults(lab, run.plan, run.mode, record)
+  const outcomes = await measure(lab, folder, run, record)
   return outcomes.every((one) => one !== null && one.lost === 0 && one.byDeposedPrimary === 0) ? 0 : 1
+}
+
+function measure(lab: Lab, folder: string, run: Run, record: Recorder): Promise<readonly (Outcome | null)[]> {
+  if (run.plan === 'takeover') return measureTakeover(lab, folder, run, record)
+  if (run.plan === 'harm') return measureHarm(lab, run.mode, run.rounds, record)
+  return measureFaults(lab, run.plan, run.mode, record)
 }
 
 /** Returns `null` if the user asks for help. */
@@ -89,12 +96,14 @@ function parseRun(): Run | null {
     return value
   }
   const names = values.only.split(',').map((name) => oneOf('--only', name, FAULT_NAMES))
+  const rounds = whole('--rounds', values.rounds)
   const faults =
     values.faults === undefined
-      ? planRounds(values.seed, names, whole('--rounds', values.rounds))
+      ? planRounds(values.seed, names, rounds)
       : planMix(values.seed, whole('--faults', values.faults))
   return {
-    plan: values.takeover ? 'takeover' : faults,
+    plan: (values.takeover && 'takeover') || (values.harm && 'harm') || faults,
+    rounds,
     release: values.from,
     mode: oneOf('--mode', values.mode, MODES),
     // A kubelet renews its Lease every 10 s.
