@@ -210,6 +210,9 @@ static i64 noting_shortage(i64 result)
     return result;
 }
 
+/* Whether the process that was looked at last has exited, and only waits for its parent. */
+static int was_zombie;
+
 /* Parent and start time of a process, from /proc/PID/stat. 0: none was found. */
 static int process_facts(u64 pid, u64 *parent, u64 *start_ticks)
 {
@@ -227,6 +230,7 @@ static int process_facts(u64 pid, u64 *parent, u64 *start_ticks)
     for (i = n - 1; i > 0 && text[i] != ')'; i--) ;
     if (i == 0) return 0;
     i += 2;
+    was_zombie = i < n && text[i] == 'Z';
     *parent = *start_ticks = 0;
     for (field = 3; i < n && field <= 22; field++) {
         u64 value = 0;
@@ -542,7 +546,9 @@ static void send_echoes(char **arguments)
     for (;;) {
         struct record r;
         u64 now = clock_ms(CLOCK_BOOTTIME), from = read_word(3, WORD_AT(voter, ECHO_FROM)), until = checked(now + lease);
-        if (!read_record(3, PEER_MAGIC, &r) || is_order(&r) || (from <= now && find_server(&r) == GONE)) end(0);
+        if (!read_record(3, PEER_MAGIC, &r) || is_order(&r)) end(0);
+        /* A stalled agent does not reap a postmaster that has died. */
+        if (from <= now && (find_server(&r) == GONE || was_zombie)) end(0);
         if (from != 0 && from <= now && now <= from + grace && now < lease_from(3, voter)) {
             if (call(SYS_write, 1, (i64)statement, sizeof statement - 1, 0) != sizeof statement - 1 || !is_answer(arguments[0])) end(1);
             if (clock_ms(CLOCK_BOOTTIME) < lease_from(3, voter))

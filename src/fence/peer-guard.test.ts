@@ -31,6 +31,7 @@ const statOf = (pid: number): readonly string[] =>
 interface Rig {
   readonly directory: string
   readonly server: { readonly pid: number; readonly startTicks: number }
+  readonly backend: number
   readonly newGuard: (program?: string) => PeerLeaseGuard
   /** Waits until the "postmaster" and its child are both stopped (T) or sleeping (S). */
   readonly untilBoth: (state: 'T' | 'S') => Promise<void>
@@ -51,6 +52,7 @@ async function setUp(t: TestContext): Promise<Rig> {
   return {
     directory,
     server,
+    backend,
     newGuard: (program = PROGRAM) =>
       new PeerLeaseGuard({ program, file }, { clock: systemClock, log, postmaster: () => server }),
     untilBoth: async (state) => {
@@ -231,6 +233,24 @@ test('echoes keep the server running until the grace is over', options, async (t
   await rig.untilBoth('T')
   assert.ok(systemClock.now() >= echoedUntil && guard.hasExpired())
   await guard.unbind()
+})
+
+test('echoes end when the postmaster has exited, even if its stalled agent has not reaped it', options, async (t) => {
+  const rig = await setUp(t)
+  const [agent, pid] = [rig.server.pid, rig.backend]
+  const file = async (): Promise<string> => join(rig.directory, 'lease')
+  const server = { pid, startTicks: Number(statOf(pid)[19]) }
+  const guard = new PeerLeaseGuard({ program: PROGRAM, file }, { clock: systemClock, log, postmaster: () => server })
+  t.after(() => guard.unbind())
+  await guard.bind(inMs(60_000), 60_000, TERMS)
+  const { echo, exited, untilAsked } = await addEcho(rig, guard, 'echo 42')
+  echo.permit(inMs(0), inMs(60_000))
+  await untilAsked(2)
+  process.kill(agent, 'SIGSTOP')
+  while (statOf(agent)[0] !== 'T') await sleep(5)
+  process.kill(pid, 'SIGKILL')
+  await exited
+  assert.equal(statOf(pid)[0], 'Z')
 })
 
 test('an answer after the end of the lease, or from another backend, resumes nothing', options, async (t) => {
