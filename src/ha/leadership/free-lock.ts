@@ -49,6 +49,12 @@ export function noteSuspect(memory: Known, suspect: Suspect | null): void {
   change(memory, { suspect })
 }
 
+/** Restarts the wait for a silent old primary when a pause ends, because its silence may have been the DBA's maintenance. */
+export function restartSuspectWait(memory: Known, now: Instant): void {
+  const { suspect } = memory.freeLock
+  if (suspect) change(memory, { suspect: { ...suspect, heardAt: now } })
+}
+
 export function noteCatchUp(memory: Known, catchUpFrom: string | null): void {
   change(memory, { catchUpFrom })
 }
@@ -120,13 +126,14 @@ export function forgetFailedPromotion(memory: Known): void {
  * @returns `null`: there is no such primary, or it has been silent for `ttl`. A standby must not confirm its commits any more when
  * the next leader is elected.
  */
-export function livingPrimary({
-  memory,
-  settings,
-  clock,
-}: Pick<Cycle, 'memory' | 'settings' | 'clock'>): Suspect | null {
+export function livingPrimary(c: Pick<Cycle, 'memory' | 'settings' | 'clock'>): Suspect | null {
+  return c.settings.paused ? null : seenPrimary(c)
+}
+
+/** Like `livingPrimary`, but also in a pause, where the DBA decides which server a standby follows. */
+export function seenPrimary({ memory, settings, clock }: Pick<Cycle, 'memory' | 'settings' | 'clock'>): Suspect | null {
   const { suspect } = memory.freeLock
-  if (settings.paused || !(suspect?.isPrimary || suspect?.hasSentWal)) return null
+  if (!(suspect?.isPrimary || suspect?.hasSentWal)) return null
   const isOver = elapsedMs(suspect.heardAt, clock.now()) >= waitLimitMs('old lease', settings)
   return isOver ? null : suspect
 }

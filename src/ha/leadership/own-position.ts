@@ -11,7 +11,7 @@ import { insideCycleMs } from '../waiting.ts'
 import type { Cycle } from '../world.ts'
 import { hasGap } from './dcs-trust.ts'
 import type { WalPosition } from './facts.ts'
-import { livingPrimary } from './free-lock.ts'
+import { seenPrimary } from './free-lock.ts'
 
 export type PositionSources = ServerScope & Pick<Cycle, 'clock' | 'dataDirectory' | 'log' | 'recovery'>
 
@@ -53,7 +53,7 @@ export async function lastLsnAfterElection(c: ServerScope & Pick<Cycle, 'view' |
 export function voterFacts({ memory, clock, fastFailover }: Pick<Cycle, 'memory' | 'clock' | 'fastFailover'>): Voter {
   const { store, settings, position, wal } = memory
   const { trust } = store
-  const living = livingPrimary({ memory, settings, clock })
+  const living = seenPrimary({ memory, settings, clock })
   // Until this standby has probed it in an election, the check of fast failover is its last word on the old primary.
   const unfenced = memory.freeLock.since === null ? fastFailover?.unfencedLeader()?.primary.name : undefined
   const isNews = !trust.isConfirmed && trust.timeline > (store.view?.status.timeline ?? 1)

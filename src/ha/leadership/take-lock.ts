@@ -20,7 +20,13 @@ import { outdatedDcs } from './outdated-dcs.ts'
 import { ownPosition } from './own-position.ts'
 import { OWN_RULES } from './own-rules.ts'
 import { hasOldPrimaryEnded } from './promise-rule.ts'
-import { primaryWithLease, primaryWithoutAgent, type SuspensionFacts, unknownToSuspendedPrimary } from './race-rules.ts'
+import {
+  OLD_PRIMARY_RULES,
+  primaryWithLease,
+  primaryWithoutAgent,
+  type SuspensionFacts,
+  unknownToSuspendedPrimary,
+} from './race-rules.ts'
 import { decide, type Verdict } from './rule.ts'
 import { unattendedServer } from './unattended-server.ts'
 
@@ -39,7 +45,8 @@ export async function judgeCandidacy(c: ElectionSources & Pick<Cycle, 'dcs' | 'a
   }
   if (early.verdict !== 'undecided') {
     // Even a standby that does not enter the race goes on following a primary that still takes writes, and its vote needs a proven position.
-    if (own.server.kind === 'standby' && !own.settings.paused) await Promise.all([unattendedServer(c), ownPosition(c)])
+    // In a pause, the candidate of a manual failover needs to know whether this standby sees that primary.
+    if (own.server.kind === 'standby') await Promise.all([unattendedServer(c), ownPosition(c)])
     noteWin(c.memory, 'votes', raced)
     return early.verdict === 'lead'
   }
@@ -57,14 +64,14 @@ export async function judgeCandidacy(c: ElectionSources & Pick<Cycle, 'dcs' | 'a
 }
 
 /**
- * Judges a manual failover in a pause. The candidate skips the race, but the old primary may still run. The candidate asks the other members only if
- * it would have to wait.
+ * Judges a manual failover in a pause. The candidate skips the race, but the old primary may still run. The other members are not asked if that
+ * server has itself shown that it takes no writes. They are asked after the first probe, so that their own probes have had time too.
  */
 async function judgeOrderInPause(c: ElectionSources, own: OwnFacts): Promise<Verdict> {
-  const rules = [primaryWithoutAgent, primaryWithLease, unknownToSuspendedPrimary]
   const unasked = { ...own, unattended: await unattendedServer(c), position: null, answers: [] }
-  const verdict = decide<SuspensionFacts>(rules, unasked)
-  return verdict.objection ? decide(rules, await gatherRaceFacts(c, own)) : verdict
+  const verdict = decide<SuspensionFacts>([unknownToSuspendedPrimary], unasked)
+  const hasEnded = unasked.unattended?.role === 'not-running' || unasked.unattended?.role === 'standby'
+  return hasEnded && !verdict.objection ? verdict : decide(OLD_PRIMARY_RULES, await gatherRaceFacts(c, own))
 }
 
 /**

@@ -1,4 +1,5 @@
 import { withDistance } from '../../cluster/distance.ts'
+import { pending } from '../../cluster/keys/failover-request.ts'
 import { isVersionBelow, type Member } from '../../cluster/keys/member.ts'
 import { leaderMember } from '../../cluster/keys/view.ts'
 import { memberAddress } from '../../cluster/reports/member-rows.ts'
@@ -130,7 +131,10 @@ function suspects(c: Search, seen: Observation | null): readonly Suspect[] {
   // If this agent has not seen the last leader itself, the record of that leader in `status` may be outdated. The server that sends WAL to this
   // standby is then suspected first.
   const isWitnessed = witnessed && (witnessed.name === c.name || memberAddress(witnessed).host !== null)
-  const first = c.memory.freeLock.suspect ?? unfencedLeader(c) ?? (isWitnessed ? null : walSender(c, seen))
+  // In a pause the DBA may let this standby stream from any server for a while, which must not block a later failover.
+  const isLeftToDba = c.settings.paused && !pending(c.view.failover)
+  const sender = isWitnessed || isLeftToDba ? null : walSender(c, seen)
+  const first = c.memory.freeLock.suspect ?? unfencedLeader(c) ?? sender
   return [first, leader?.name === first?.name ? null : leader].filter((one) => one !== null)
 }
 

@@ -6,6 +6,7 @@
 import { isLocked } from '../../cluster/keys/view.ts'
 import { endCatchUp } from '../admission/catch-up.ts'
 import { endIdleness } from '../demotion/idle-primary.ts'
+import { restartSuspectWait } from '../leadership/free-lock.ts'
 import { endVacancy } from '../leadership/take-lock.ts'
 import { endOutage } from '../lock/failsafe.ts'
 import { endAttempt, endPromotionInPause } from '../promotion/attempt.ts'
@@ -72,10 +73,11 @@ export function endExpiredState(c: Scope, facts: Facts, situation: Situation): v
  * pause ends the agent forgets what it knows about them. This runs before the cycle gathers its facts, which would otherwise be outdated.
  */
 export async function leaveToDba(
-  c: Pick<Cycle, 'settings' | 'memory' | 'fence' | 'slots' | 'dataDirectory'>,
+  c: Pick<Cycle, 'settings' | 'memory' | 'clock' | 'fence' | 'slots' | 'dataDirectory'>,
 ): Promise<void> {
   if (c.settings.paused) return c.fence.disable()
   if (!takeResumed(c.memory)) return
+  restartSuspectWait(c.memory, c.clock.now())
   forgetDivergence(c.memory)
   c.dataDirectory.forgetSystemIdentifier()
   c.slots.scheduleReload()
