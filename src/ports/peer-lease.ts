@@ -103,6 +103,13 @@ export interface EchoSessions {
 /** Sends one request to another member, without retries. A missing answer counts as a refusal, with the transport error as its reason. */
 export type SendPeerLease = (apiUrl: string, request: PeerLeaseRequest, budget: Budget) => Promise<PeerLeaseAnswer>
 
+export interface UnfencedLeader {
+  readonly primary: Member
+  readonly answeredAt: Instant
+  /** Echoes to the other voters may have kept the peer lease running when the server answered. */
+  readonly mayBeInGrace?: boolean
+}
+
 /** What the cycle sees of fast failover. */
 export interface FastFailoverHooks {
   /** Returns the state for the member key, or `null` if the setting is off. */
@@ -125,7 +132,7 @@ export interface FastFailoverHooks {
    */
   revokedLeader(): string | null
   /** The former leader if its server has answered after its peer lease had ended, so that no lease guard has suspended it. */
-  unfencedLeader(): { readonly primary: Member; readonly answeredAt: Instant } | null
+  unfencedLeader(): UnfencedLeader | null
   /** Waits until a former leader's server that still runs has had the time to answer. A lost host causes no wait. */
   awaitFenceCheck(signal: AbortSignal): Promise<void>
   /** Runs `write`, which creates the leader key, once no peer lease binds this member's server. */

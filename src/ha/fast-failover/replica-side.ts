@@ -2,6 +2,7 @@ import type { Heartbeat, PeerLeaseAnswer, Voter, VoterRequest } from '../../clus
 import { memberNamed } from '../../cluster/keys/view.ts'
 import { elapsedMs, type Instant, LONG_AGO, later } from '../../cluster/time.ts'
 import { type Budget, withBudget } from '../../ports/clock.ts'
+import type { UnfencedLeader } from '../../ports/peer-lease.ts'
 import { isLeader } from '../lock/lease.ts'
 import { insideCycleMs } from '../waiting.ts'
 import { did, saw } from '../world.ts'
@@ -56,14 +57,17 @@ export class ReplicaSide {
       : fencedLeader(this.#revocation, this.#c.memory.store.lockedView?.leader ?? null, this.#c.clock.now())
 
   /** Within `ttl` the lock is free, and the election goes on watching that server by itself. A winner does not, however long it takes. */
-  unfencedLeader(): FenceCheck | null {
+  unfencedLeader(): UnfencedLeader | null {
     const { clock, memory } = this.#c
     const check = this.#fenceCheck
     const vote = this.#vote
     if (!check?.isUnfenced || !vote || vote.state === 'released') return null
     // A primary that has rewritten the leader key has disarmed, and runs by right.
     if (vote.ticket !== this.#revoked && vote.heartbeat?.lock !== memory.store.lockedView?.leader?.version) return null
-    return elapsedMs(check.answeredAt, clock.now()) < memory.settings.ttlMs || isLeader(this.#c) ? check : null
+    const { primary, answeredAt } = check
+    if (elapsedMs(answeredAt, clock.now()) >= memory.settings.ttlMs && !isLeader(this.#c)) return null
+    const mayBeInGrace = memory.settings.agentGraceMs > 0 && vote.state === 'promised' && mayBeOutvoted(vote)
+    return { primary, answeredAt, mayBeInGrace }
   }
 
   async awaitFenceCheck(signal: AbortSignal): Promise<void> {

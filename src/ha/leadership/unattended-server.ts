@@ -141,7 +141,8 @@ function suspects(c: Search, seen: Observation | null): readonly Suspect[] {
 function unfencedLeader(c: Search): Suspect | null {
   const check = c.fastFailover?.unfencedLeader()
   const suspect = check && lastLeader(c, check.primary)
-  return suspect ? { ...suspect, isPrimary: true, heardAt: check.answeredAt } : null
+  // An answer from the time of the grace proves nothing, so only the election's own probe counts then.
+  return suspect && !check.mayBeInGrace ? { ...suspect, isPrimary: true, heardAt: check.answeredAt } : null
 }
 
 function lastLeader({ name: self, view, memory, clock }: Search, member: Member | null): Suspect | null {

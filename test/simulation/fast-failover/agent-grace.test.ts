@@ -101,6 +101,26 @@ test('one voter that sees its session gives the grace, and the other still conse
     await replaced(stage, leader, 7000)
   }))
 
+test('a voter that is outvoted does not take the answers of a primary in its grace for a failed fence', async () => {
+  for (const members of [FIVE.slice(0, 4), FIVE])
+    for (const lostAfterMs of [3100, 7000, null])
+      await assertClean(
+        async (stage) => {
+          const { world, leader, standbys } = stage
+          for (const { server } of standbys.slice(-1)) server.hidesActivity = true
+          for (const host of standbys.slice(0, -1)) host.tags = { nofailover: true }
+          // A member whose key is younger than `ttl` would wait for another reason.
+          await stage.run(60_000)
+          stall(stage, leader)
+          await stage.run(lostAfterMs ?? 11_000)
+          if (lostAfterMs !== null) isolate(world, leader.name)
+          await replaced(stage, leader, 5000)
+        },
+        { members, config: { ttl: 60, synchronous_mode: true } },
+        `${members.length} members, lost after ${lostAfterMs}`,
+      )
+})
+
 test('a host or a server that is lost during the grace is replaced within 3 s', async () => {
   for (const afterMs of [200, 700, 4000, 9000])
     for (const lose of [
