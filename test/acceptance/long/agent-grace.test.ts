@@ -125,6 +125,15 @@ told('a pause ends the sessions, and without track_activities doctor says that t
   for (const standby of standbys)
     await until('no session is left', LIMIT_MS, async () => (await sessionsOn(standby)).length === 0)
   await configure(cluster, { pause: null, postgresql: { parameters: { track_activities: 'off' } } })
+  // An idle session that has logged in before the reload still shows its state.
+  for (const standby of standbys) {
+    await until(
+      'it is off',
+      LIMIT_MS,
+      async () => (await standby.sql('SHOW track_activities'))[0]?.['track_activities'] === 'off',
+    )
+    await standby.sql(`SELECT pg_terminate_backend(pid) ${SESSIONS}`)
+  }
   await until('doctor says so', LIMIT_MS, async () =>
     /grace\s+has\s+no\s+effect/.test((await ctl(cluster, ['doctor'])).stdout),
   )
