@@ -227,6 +227,61 @@ test('a read, on the leader or on a follower, is answered after a majority has c
   assert.equal(group.reads.get(2), null, 'a leader cut off cannot answer')
 })
 
+test('in a group of three a read on a follower takes one round trip', () => {
+  const group = new Group([A, B, C])
+  group.elect(A)
+  group.propose(A, 'x')
+  group.seen.length = 0
+  group.of(B).read(1)
+  group.settle()
+  assert.equal(group.reads.get(1), group.of(A).status.committed)
+  assert.deepEqual(
+    group.seen.map(({ body }) => body.kind),
+    ['read-index', 'read-index-answer'],
+  )
+})
+
+test('a leader that hears only the asking member confirms no read unless the two are a majority', () => {
+  const E = nodeId('e')
+  const cases = [
+    { what: 'a voter among four', voters: [A, B, C, D], asker: B },
+    { what: 'a voter among five', voters: [A, B, C, D, E], asker: B },
+    { what: 'a learner', voters: [A, B, C], asker: D },
+  ]
+  for (const { what, voters, asker } of cases) {
+    const group = new Group([A, B, C, D, E], voters)
+    group.elect(A)
+    if (!voters.includes(asker)) group.of(A).proposeMembership({ kind: 'add-learner', id: asker })
+    group.tick(2)
+    assert.equal(group.of(asker).leader, A, what)
+    for (const id of voters) if (id !== A && id !== asker) group.cut.add(id)
+    group.of(asker).read(1)
+    group.settle()
+    assert.ok(!group.reads.has(1), what)
+  }
+})
+
+test('the request of a follower confirms no read if it is of another term, or if the leader has committed nothing yet', () => {
+  const group = new Group([A, B, C])
+  group.cut.add(A)
+  const raft = group.of(A)
+  const hear = (body: Message['body'], term = 2): void => {
+    raft.step({ from: B, to: A, term, body })
+    group.settle()
+  }
+  const answers = () => group.seen.flatMap(({ body }) => (body.kind === 'read-index-answer' ? [body.index] : []))
+  raft.campaign()
+  hear({ kind: 'pre-vote-answer', granted: true })
+  hear({ kind: 'vote-answer', granted: true })
+  hear({ kind: 'read-index', read: 1 })
+  hear({ kind: 'heartbeat-answer', round: 1 })
+  assert.deepEqual(answers(), [])
+  hear({ kind: 'append-accepted', index: 2 })
+  hear({ kind: 'read-index', read: 2 }, 1)
+  hear({ kind: 'read-index', read: 3 }, 3)
+  assert.deepEqual(answers(), [2, null, null])
+})
+
 test('a leadership transfer makes the chosen member the leader without an election timeout', () => {
   const group = new Group([A, B, C])
   group.elect(A)
