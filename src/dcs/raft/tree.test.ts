@@ -10,19 +10,23 @@ const HANGS = 'raft: the leader does not answer'
 
 /** A member whose group commits every command. Its own copy follows only while its disk works. */
 async function member() {
-  const group = { index: 0, applied: 0, renewals: 0, isDiskHung: false }
+  const group = { index: 0, applied: 0, renewals: 0, reads: 0, refuses: false, isDiskHung: false }
   const submit = async (command: Command) => {
     group.index += 1
     if (!group.isDiskHung) group.applied = group.index
     if (command.kind !== 'transaction') return { kind: 'result', result: { kind: 'opened', session: 1 } }
     if (command.transaction.branches[0]?.changes.some(({ kind }) => kind === 'lease')) group.renewals += 1
-    return { kind: 'result', result: { kind: 'carried-out', branch: 0, version: group.index } }
+    return { kind: 'result', result: { kind: 'carried-out', branch: group.refuses ? null : 0, version: group.index } }
   }
   const local = {
     get index() {
       return group.applied
     },
-    whenCurrent: async () => (group.isDiskHung ? HANGS : ((group.applied = group.index), null)),
+    whenCurrent: async () => {
+      group.reads += 1
+      return group.isDiskHung ? HANGS : ((group.applied = group.index), null)
+    },
+    withPrefix: () => [{ key: '/c/leader', value: 'n2', version: group.applied, lease: null }],
     get: () => null,
     onChange: () => () => {},
     onReturn: () => () => {},
@@ -52,6 +56,16 @@ test('a member whose Raft log hangs before its copy shows the lock renews its le
   assert.equal(group.renewals, 1)
   group.isDiskHung = false
   assert.equal((await renew()).kind, 'kept')
+})
+
+test('a refused write shows the present key without a read, but only from a copy that includes the refusal', async () => {
+  const { group, release } = await member()
+  group.refuses = true
+  const refused = await release()
+  assert.equal(refused.kind === 'not-applied' && refused.present?.text, 'n2')
+  assert.equal(group.reads, 0)
+  group.isDiskHung = true
+  assert.deepEqual(await release(), { kind: 'unknown', reason: HANGS })
 })
 
 test('a member whose Raft log hangs can still release the leader lock', async () => {

@@ -109,7 +109,9 @@ export class RaftTree implements Tree {
     if (outcome.kind === 'unknown') return outcome
     const { lease: term } = outcome
     if (outcome.version !== null) return { kind: 'applied', version: to ? outcome.version : null, lease: term }
-    const read = await this.read(budget)
+    // A refused write has its entry in the log too. A copy that includes that entry has every commit from before this call, as a read would.
+    const copy = (this.#backend.local?.index ?? 0) >= outcome.index ? this.copy : null
+    const read = copy ? ({ kind: 'done', value: copy } as const) : await this.read(budget)
     if (read.kind !== 'done') return { kind: 'unknown', reason: read.reason }
     return { kind: 'not-applied', present: read.value.get(key) ?? null, lease: term }
   }
@@ -184,10 +186,11 @@ export class RaftTree implements Tree {
     const term: Lease = { sentAt: this.#deps.clock.now(), lastsMs: this.#timing.ttlMs }
     const outcome = await this.#requests.transact({ branches }, budget)
     if (outcome.kind === 'unknown') return outcome
-    if (outcome.branch === null) return { kind: 'carried-out', version: null, lease: this.#term }
-    this.#written = Math.max(this.#written, outcome.version)
+    const index = outcome.version
+    if (outcome.branch === null) return { kind: 'carried-out', index, version: null, lease: this.#term }
+    this.#written = Math.max(this.#written, index)
     if (renews && (this.#term === null || term.sentAt > this.#term.sentAt)) this.#term = term
-    return { kind: 'carried-out', version: version(String(outcome.version)), lease: renews ? term : null }
+    return { kind: 'carried-out', index, version: version(String(index)), lease: renews ? term : null }
   }
 
   #read(list: readonly KeyValue[]): Keys {
@@ -211,5 +214,10 @@ export class RaftTree implements Tree {
 }
 
 type Transacted =
-  | { readonly kind: 'carried-out'; readonly version: Version | null; readonly lease: Lease | null }
+  | {
+      readonly kind: 'carried-out'
+      readonly index: number
+      readonly version: Version | null
+      readonly lease: Lease | null
+    }
   | { readonly kind: 'unknown'; readonly reason: string }
