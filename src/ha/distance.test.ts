@@ -46,3 +46,22 @@ test('an election finds a distant former leader that still runs, and waits only 
   assert.deepEqual(await role(200, 1650), ['primary', 1650])
   assert.deepEqual(await role(0, Infinity), ['unknown', 700])
 })
+
+test('a standby connects to the other members as soon as a switchover is due, and its cycle does not wait for them', async () => {
+  const askedIn = async (s: Scene) => {
+    const asked: string[] = []
+    const statuses: typeof s.ha.peers.statuses = (members) => {
+      asked.push(...members.map(({ name }) => name))
+      return new Promise(() => {})
+    }
+    Object.assign(s.ha.peers, { statuses })
+    assert.equal((await s.cycle()).rule, 'following-leader')
+    return asked
+  }
+  const request = { leader: 'b', member: 'c' }
+  const following = () => new Scene().leader('b')
+  assert.deepEqual(await askedIn(following().request(request)), ['b', 'c'])
+  assert.deepEqual(await askedIn(following()), [])
+  assert.deepEqual(await askedIn(following().request({ ...request, scheduled_at: '2026-01-03T12:00:00+00:00' })), [])
+  assert.deepEqual(await askedIn(following().request(request).member('b', { state: 'stopping' })), [])
+})

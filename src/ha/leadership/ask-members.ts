@@ -1,6 +1,9 @@
+import { leaderMember } from '../../cluster/keys/view.ts'
 import { withBudget } from '../../ports/clock.ts'
 import type { PeerAddress, PeerStatus } from '../../ports/peers.ts'
 import type { Cycle } from '../world.ts'
+import { addressesOf } from './known-members.ts'
+import { requestInForce } from './operator-request.ts'
 
 /**
  * How long a member may take to report its WAL position. `retry_timeout` caps this time. Otherwise, with a short lease, the agent of a frozen
@@ -65,6 +68,16 @@ export async function askMembersUntil(
   })
   noteAnswers(c, answers)
   return answers
+}
+
+/**
+ * Opens the connections for the election that follows a request, while the primary still takes writes. TCP and TLS take two round trips, and the
+ * question only one. Nothing waits for these answers, and no decision uses them.
+ */
+export function connectForElection(c: Pick<Cycle, 'name' | 'view' | 'settings' | 'clock' | 'signal' | 'peers'>): void {
+  if (!requestInForce(c) || leaderMember(c.view)?.data.state !== 'running') return
+  const others = addressesOf(c.view.members.filter(({ name }) => name !== c.name))
+  void withBudget(c.clock, ANSWER_MS, c.signal, (budget) => c.peers.statuses(others, budget))
 }
 
 export function noteAnswers(c: Pick<Cycle, 'journal'>, answers: readonly PeerStatus[]): void {

@@ -4,6 +4,7 @@
  */
 import { isStarting } from '../../cluster/instance.ts'
 import { describeCluster, isDescribed } from '../bootstrap/cluster-keys.ts'
+import { connectForElection } from '../leadership/ask-members.ts'
 import { observation, type ServerScope } from '../local-server.ts'
 import { isLeader } from '../lock/lease.ts'
 import type { CycleResult } from '../messages.ts'
@@ -54,6 +55,13 @@ async function describeAgain(c: StoreReader & Pick<Cycle, 'view' | 'signal'>): P
 }
 
 const CHORES: readonly Chore[] = [
+  {
+    needs: (_, { server, lock }) => server === 'running' && lock === 'held by another',
+    does: async (c) => {
+      connectForElection(c)
+      return null
+    },
+  },
   { needs: (c) => isLeader(c) && !isDescribed(c.view), does: describeAgain },
   // For a server that the agent found running, no `on_start` callback has told the DBA's scripts its role yet.
   {
