@@ -65,3 +65,17 @@ test('a standby connects to the other members as soon as a switchover is due, an
   assert.deepEqual(await askedIn(following().request({ ...request, scheduled_at: '2026-01-03T12:00:00+00:00' })), [])
   assert.deepEqual(await askedIn(following().request(request).member('b', { state: 'stopping' })), [])
 })
+
+test('a standby that leaves the lock to a distant candidate also waits for the two round trips of its write', async () => {
+  const waitedMs = async (roundTripMs: number) => {
+    const s = new Scene().leader('b')
+    await s.cycle()
+    s.leader(null).request({ leader: 'b', member: 'c' }).peer('b').peer('c')
+    Object.assign(s.ha.peers, { roundTripMs: () => roundTripMs })
+    const since = s.nowMs
+    assert.equal((await s.cycle()).rule, 'follow-not-healthiest')
+    return s.nowMs - since
+  }
+  assert.equal(await waitedMs(0), 250)
+  assert.equal(await waitedMs(200), 650)
+})

@@ -1,3 +1,4 @@
+import { withDistance } from '../../cluster/distance.ts'
 import { pending } from '../../cluster/keys/failover-request.ts'
 import { memberNamed } from '../../cluster/keys/view.ts'
 import { boundedWait } from '../../cluster/reports/waits.ts'
@@ -44,7 +45,7 @@ export async function runForLock(
     const isAboutToTurn = c.postgres.role === 'replica' && !c.settings.paused && chooseUpstream(c)?.kind !== 'member'
     // A rule that polls expects this member to enter the election again soon, so it must not wait for a winner.
     const isPolling = c.alarm.at !== null && elapsedMs(c.clock.now(), c.alarm.at) <= LOOK_AGAIN_MS
-    if (isAboutToTurn && !isPolling) await awaitNextLeader(c, WINNER_MS, c.signal)
+    if (isAboutToTurn && !isPolling) await awaitNextLeader(c, withDistance(WINNER_MS, 'dcs', c.peers), c.signal)
     await reloadView(c)
     return 'stood back'
   }
