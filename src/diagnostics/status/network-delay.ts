@@ -4,8 +4,11 @@ import { bytesText } from '../../cluster/text/quantities.ts'
 import { type ClusterFacts, type HeardMember, heardMembers } from './facts.ts'
 import { followsLate } from './slow-failover.ts'
 
-/** The agents' round trips in sequence from the end of the lease to the promotion, with the built-in Raft. */
-const ELECTION_ROUND_TRIPS = 8
+/**
+ * The agents' round trips in sequence from the end of the lease until the other standby turns to the winner, with the built-in Raft: the consent,
+ * the revocation, a read, the comparison, two for its refused write of the lock, and a read. The winner is promoted while that standby logs in.
+ */
+const ELECTION_ROUND_TRIPS = 7
 /** Those of a standby's PostgreSQL until it confirms a commit, apart from the WAL: its login, the start of the stream and the timeline switch. */
 const STANDBY_ROUND_TRIPS = 15
 const MB = 1024 * 1024
