@@ -79,3 +79,21 @@ test('a standby that leaves the lock to a distant candidate also waits for the t
   assert.equal(await waitedMs(0), 250)
   assert.equal(await waitedMs(200), 650)
 })
+
+test('a standby that stands back turns to the winner after the first read that shows its lock', async () => {
+  for (const lockedFrom of [2, 3]) {
+    const s = new Scene().leader('b')
+    await s.cycle()
+    s.leader(null).request({ leader: 'b', member: 'c' }).peer('b').peer('c')
+    const { dcs } = s.ha
+    const load = dcs.load.bind(dcs)
+    let reads = 0
+    dcs.load = (budget) => {
+      reads += 1
+      if (reads === lockedFrom) s.leader('c')
+      return load(budget)
+    }
+    await s.cycle()
+    assert.deepEqual([reads, s.ha.memory.store.owner], [lockedFrom, 'c'])
+  }
+})

@@ -1,6 +1,6 @@
 import { withDistance } from '../../cluster/distance.ts'
 import { pending } from '../../cluster/keys/failover-request.ts'
-import { memberNamed } from '../../cluster/keys/view.ts'
+import { isLocked, memberNamed } from '../../cluster/keys/view.ts'
 import { boundedWait } from '../../cluster/reports/waits.ts'
 import { elapsedMs } from '../../cluster/time.ts'
 import { noteWait } from '../current-wait.ts'
@@ -14,7 +14,7 @@ import { isDiskStalled } from '../progress/watch.ts'
 import type { Facts } from '../situation/situation.ts'
 import { chooseUpstream } from '../upstream.ts'
 import { reloadView, type StoreReader } from '../view-loading.ts'
-import { awaitNextLeader } from '../waiting.ts'
+import { awaitNextLeader, deadlineEvent } from '../waiting.ts'
 import { type Cycle, holdsLock } from '../world.ts'
 import { noteFreeLock } from './free-lock.ts'
 import type { ElectionSources } from './gather.ts'
@@ -45,8 +45,7 @@ export async function runForLock(
     const isAboutToTurn = c.postgres.role === 'replica' && !c.settings.paused && chooseUpstream(c)?.kind !== 'member'
     // A rule that polls expects this member to enter the election again soon, so it must not wait for a winner.
     const isPolling = c.alarm.at !== null && elapsedMs(c.clock.now(), c.alarm.at) <= LOOK_AGAIN_MS
-    if (isAboutToTurn && !isPolling) await awaitNextLeader(c, withDistance(WINNER_MS, 'dcs', c.peers), c.signal)
-    await reloadView(c)
+    await (isAboutToTurn && !isPolling ? reloadWithWinner(c) : reloadView(c))
     return 'stood back'
   }
   const answer = await acquireLock(c)
@@ -60,6 +59,16 @@ export async function runForLock(
   await reloadView(c)
   if (answer === 'refused') return holdsLock(c) ? 'own key' : 'beaten'
   return isLeader(c) ? 'won' : 'unconfirmed'
+}
+
+/** Reads the view again. If the lock is still free, this waits a moment for the winner, and then reads once more. */
+async function reloadWithWinner(c: StoreReader & Pick<Cycle, 'view' | 'signal' | 'peers'>): Promise<void> {
+  let isOver = false
+  await deadlineEvent(c, withDistance(WINNER_MS, 'dcs', c.peers), c.signal, ['leader'], async () => {
+    isOver = !(await reloadView(c)) || isLocked(c.view)
+    return isOver
+  })
+  if (!isOver) await reloadView(c)
 }
 
 /**
