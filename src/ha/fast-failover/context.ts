@@ -45,6 +45,14 @@ export type PeerLeaseContext = PeerLeasePorts &
     readonly signal: AbortSignal
   }
 
+/**
+ * Starts a cycle that only shows a new state of fast failover. A switchover gets none, because the release of the lock would wait for that cycle
+ * while no server takes writes. The release publishes the member key itself, and the end of the demotion wakes the loop.
+ */
+export function wakeToPublish({ actions, wake }: Pick<PeerLeaseContext, 'actions' | 'wake'>): void {
+  if (actions.running?.kind !== 'demote-for-request') wake()
+}
+
 /** A sleep that an event may cut short. */
 export class Wakeup {
   readonly #clock: Clock

@@ -11,7 +11,7 @@ import { DONE, type Lease, type StoreOutcome } from '../../ports/dcs.ts'
 import type { FastFailoverHooks } from '../../ports/peer-lease.ts'
 import { isLeader } from '../lock/lease.ts'
 import type { Ha } from '../world.ts'
-import type { PeerLeaseContext, PeerLeasePorts } from './context.ts'
+import { type PeerLeaseContext, type PeerLeasePorts, wakeToPublish } from './context.ts'
 import { PrimarySide } from './primary-side.ts'
 import { ReplicaSide } from './replica-side.ts'
 
@@ -68,7 +68,7 @@ export class FastFailover implements FastFailoverHooks {
     this.#stateSince = stateSince
     // `status` shows the view that a cycle read at its start, and a member's own writes do not wake its loop. So another cycle is run to show
     // the new state. A standby's state changes with each attempt to promote it, so that cycle would repeat a failed attempt without its backoff.
-    if (this.#published.isNew && isLeader(this.#c) && role !== 'replica') this.#c.wake()
+    if (this.#published.isNew && isLeader(this.#c) && role !== 'replica') wakeToPublish(this.#c)
     this.#published.isNew = false
   }
 

@@ -12,7 +12,7 @@ import { elapsedMs, type Instant, LONG_AGO, later } from '../../cluster/time.ts'
 import { forgetLease, isLeader } from '../lock/lease.ts'
 import { inStore, saw } from '../world.ts'
 import { armingObstacle, canTakeOver, releaseObstacle } from './arming.ts'
-import { type PeerLeaseContext, Wakeup } from './context.ts'
+import { type PeerLeaseContext, Wakeup, wakeToPublish } from './context.ts'
 import {
   type Candidate,
   candidatesOf,
@@ -363,7 +363,7 @@ export class PrimarySide {
     if (JSON.stringify(state) === JSON.stringify(this.#state)) return
     this.#state = state
     this.#c.log.info(`Fast failover is ${stateText(state)}`)
-    this.#c.wake()
+    wakeToPublish(this.#c)
   }
 
   #others(): readonly Member[] {
