@@ -149,6 +149,7 @@ export class Agent {
     })
     this.#certificates = new CertificateKeeper({
       document: () => settings.config.document,
+      server: server.ports,
       requestReload: this.requestReload,
       clock,
       problems,
@@ -463,7 +464,7 @@ export class Agent {
         run: () => this.#backups.storage?.run(),
       },
       backups: this.#backups.job,
-      certificates: { run: () => this.#certificates.judge() },
+      certificates: this.#certificates.job,
       checkup: this.#checkups.serverJob,
       accessFiles: this.#checkups.accessFilesJob,
       warming: this.#warming.job,

@@ -39,7 +39,8 @@ export const TASKS = {
     logsProblem: true,
   },
   backups: { everyMs: 5 * MINUTE, backoff: { firstMs: MINUTE, maxMs: 60 * MINUTE } },
-  certificates: { delayMs: 10 * MINUTE, everyMs: 10 * MINUTE },
+  /** The delay keeps the check out of a failover, which reloads PostgreSQL several times. */
+  certificates: { delayMs: 3000, everyMs: MINUTE / 2, deadlineMs: MINUTE },
   /** The delay keeps this load off a server that has just started. */
   checkup: {
     delayMs: MINUTE,

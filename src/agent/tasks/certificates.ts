@@ -1,6 +1,8 @@
+import { resolve } from 'node:path'
 import type { MemberProblems } from '../../cluster/reports/member-problem.ts'
 import { errorText } from '../../cluster/text/error-text.ts'
-import type { JsonObject } from '../../cluster/text/json.ts'
+import { isObject, type Json, type JsonObject } from '../../cluster/text/json.ts'
+import { at, flagAt, textAt } from '../../config/document-path.ts'
 import { unfinishedRotation } from '../../config/tls/ca-rotation.ts'
 import {
   changeHostCertificates,
@@ -11,18 +13,24 @@ import {
 } from '../../config/tls/certificate-change.ts'
 import {
   type CertificateUse,
+  type CertificateVerdict,
   certificateUses,
   type FileTexts,
   judgeCertificates,
+  POSTGRES_SETTING,
   readCertificateFiles,
 } from '../../config/tls/certificates.ts'
+import { judgeTrustFiles, type TrustFile, trustFiles } from '../../config/tls/other-certificates.ts'
 import { Mutex } from '../../ha/mutex.ts'
 import type { CertificateApi, CertificateChange, HostCertificates } from '../../ports/certificates.ts'
 import { type Clock, pollUntil } from '../../ports/clock.ts'
 import type { Log } from '../../ports/log.ts'
+import type { Job, TaskOutcome } from '../../ports/scheduler.ts'
+import type { LocalPostgres } from '../../postgres/postgres.ts'
 
 interface Parts {
   readonly document: () => JsonObject
+  readonly server: Pick<LocalPostgres['ports'], 'postgres' | 'sql'>
   readonly requestReload: () => void
   readonly clock: Clock
   readonly problems: MemberProblems
@@ -30,12 +38,40 @@ interface Parts {
 }
 
 const POLL_MS = 50
+const TLS_SETTINGS = `SELECT pg_catalog.json_object_agg(name, pg_catalog.current_setting(name)) AS settings
+FROM pg_catalog.unnest(ARRAY['ssl', 'ssl_cert_file', 'ssl_key_file', 'ssl_ca_file']) name`
 
-/** Checks the certificates as they were at the last reload, because a renewed file does not help until a server has loaded it. */
+/** Some certificates, with the content that their files had when they were read. */
+interface Snapshot {
+  readonly uses: readonly CertificateUse[]
+  readonly trusted: readonly TrustFile[]
+  readonly texts: FileTexts
+}
+
+const NOTHING: Snapshot = { uses: [], trusted: [], texts: new Map() }
+
+const isOfPostgres = ({ setting }: CertificateUse): boolean => setting === POSTGRES_SETTING
+
+async function snapshotOf(uses: readonly CertificateUse[], trusted: readonly TrustFile[]): Promise<Snapshot> {
+  const texts = new Map(await readCertificateFiles(uses, readOrNull))
+  for (const { file } of trusted) {
+    const text = texts.get(file) ?? (await readOrNull(file))
+    if (text !== null) texts.set(file, text)
+  }
+  return { uses, trusted, texts }
+}
+
+/**
+ * Checks the certificates as they were at the last reload, because a renewed file does not help until a server has loaded it. PostgreSQL is asked
+ * for its own, which any of its configuration files may name.
+ */
 export class CertificateKeeper implements CertificateApi {
   expiries: ReadonlyMap<string, number> = new Map()
   readonly #parts: Parts
-  #loaded: { readonly uses: readonly CertificateUse[]; readonly texts: FileTexts } = { uses: [], texts: new Map() }
+  #loaded = NOTHING
+  /** It is `null` until PostgreSQL has told its settings. `load` names the start or reload of the server that it describes. */
+  #ofServer: (Snapshot & { readonly load: string }) | null = null
+  #ofClients = NOTHING
   readonly #changes = new Mutex()
 
   constructor(parts: Parts) {
@@ -47,23 +83,77 @@ export class CertificateKeeper implements CertificateApi {
    * newer file than the servers use.
    */
   async load(reloadServers: () => Promise<void>): Promise<void> {
-    const uses = certificateUses(this.#parts.document())
-    const texts = await readCertificateFiles(uses, readOrNull)
+    const document = this.#parts.document()
+    const trusted = trustFiles(document)
+    const loaded = await snapshotOf(
+      certificateUses(document),
+      trusted.filter(({ needsReload }) => needsReload),
+    )
     await reloadServers()
-    this.#loaded = { uses, texts }
-    this.judge()
+    this.#loaded = loaded
+    // The agent's own file is the newer word on PostgreSQL's certificate, until the server is asked again.
+    if (loaded.uses.some(isOfPostgres)) this.#ofServer = null
+    await this.#readClientFiles()
+    this.#judge()
   }
 
-  judge(): void {
+  readonly job: Job = { key: () => this.#serverLoad() ?? 'no server', run: (signal) => this.#check(signal) }
+
+  #serverLoad(): string | null {
+    const { postgres, sql } = this.#parts.server
+    if (postgres.state !== 'running' || !sql.heartbeat.isOpen) return null
+    return `${postgres.current()?.pid} ${sql.lastObserved?.configurationLoadedAt}`
+  }
+
+  async #check(signal: AbortSignal): Promise<TaskOutcome> {
+    const load = this.#serverLoad()
+    if (load !== null && load !== this.#ofServer?.load) await this.#askServer(load, signal)
+    await this.#readClientFiles()
+    this.#judge()
+    return {}
+  }
+
+  async #askServer(load: string, signal: AbortSignal): Promise<void> {
+    const outcome = await this.#parts.server.sql.query(TLS_SETTINGS, [], signal)
+    const parameters = outcome.kind === 'rows' ? (outcome.rows[0]?.['settings'] as Json) : null
+    const section = at(this.#parts.document(), ['postgresql'])
+    if (!isObject(parameters) || !isObject(section)) return
+    const authority = flagAt(parameters, ['ssl']) ? textAt(parameters, ['ssl_ca_file']) : ''
+    const file = resolve(textAt(section, ['data_dir']), authority)
+    const trusted = authority === '' ? [] : [{ setting: 'ssl_ca_file', file, isAuthority: true, needsReload: true }]
+    this.#ofServer = {
+      ...(await snapshotOf(certificateUses({ postgresql: { ...section, parameters } }), trusted)),
+      load,
+    }
+  }
+
+  async #readClientFiles(): Promise<void> {
+    this.#ofClients = await snapshotOf(
+      [],
+      trustFiles(this.#parts.document()).filter(({ needsReload }) => !needsReload),
+    )
+  }
+
+  #judge(): void {
     const { clock, problems, log } = this.#parts
-    const { findings, expiries } = judgeCertificates(this.#loaded.uses, this.#loaded.texts, clock.wallMs())
-    this.expiries = expiries
+    const own = { ...this.#loaded, uses: this.#loaded.uses.filter((use) => !(this.#ofServer && isOfPostgres(use))) }
+    const verdicts = [own, this.#ofServer ?? NOTHING, this.#ofClients].flatMap(
+      ({ uses, trusted, texts }): readonly CertificateVerdict[] => [
+        judgeCertificates(uses, texts, clock.wallMs()),
+        judgeTrustFiles(trusted, texts, clock.wallMs()),
+      ],
+    )
+    // Of several dates for one file, the earliest comes last and stays in the map.
+    this.expiries = new Map(verdicts.flatMap(({ expiries }) => [...expiries]).sort(([, a], [, b]) => b - a))
     problems.report('ca_rotation_unfinished', unfinishedRotation(this.#parts.document(), this.#loaded.texts))
-    for (const [code, wanted] of [
-      ['certificate_unusable', 'error'],
-      ['certificate_expires', 'expiry'],
+    const messagesOf = (wanted: string): readonly string[] =>
+      verdicts.flatMap(({ findings }) => findings.flatMap(({ kind, message }) => (kind === wanted ? [message] : [])))
+    const errors = messagesOf('error')
+    for (const [code, messages] of [
+      ['certificate_unusable', errors],
+      ['certificate_expires', messagesOf('expiry').filter((message) => !errors.includes(message))],
     ] as const) {
-      const text = findings.flatMap(({ kind, message }) => (kind === wanted ? [message] : [])).join('; ')
+      const text = [...new Set(messages)].join('; ')
       if (problems.report(code, text || null)) log.warning(`TLS: ${text}`)
     }
   }

@@ -35,7 +35,7 @@ export type FileTexts = ReadonlyMap<string, string>
 const WARNING_MS = 30 * 86_400_000
 /** A short-lived certificate is reported only in the last quarter of its life, because a program usually renews it with a third left. */
 const WARNING_SHARE = 0.25
-const POSTGRES_SETTING = 'postgresql.parameters.ssl_cert_file'
+export const POSTGRES_SETTING = 'postgresql.parameters.ssl_cert_file'
 
 /** The certificates that each agent checks together with their CA: those of its REST API, Raft and PostgreSQL. */
 export function certificateUses(document: JsonObject): readonly CertificateUse[] {
@@ -144,7 +144,7 @@ export function judgeCertificates(
   return { findings: [...findings.values()], expiries }
 }
 
-type Fault = Omit<CertificateFinding, 'key'>
+export type Fault = Omit<CertificateFinding, 'key'>
 const error = (message: string): Fault => ({ kind: 'error', message })
 const doubt = (message: string): Fault => ({ kind: 'doubt', message })
 
@@ -191,7 +191,7 @@ export function isSignedBy(certificate: X509Certificate, authority: X509Certific
 }
 
 /** An expired certificate is an error, which fails `--validate-config`, only where the members verify it. */
-function validityFinding(one: X509Certificate, file: string, isVerified: boolean, nowMs: number): Fault | null {
+export function validityFinding(one: X509Certificate, file: string, isVerified: boolean, nowMs: number): Fault | null {
   const [fromMs, untilMs] = [Date.parse(one.validFrom), Date.parse(one.validTo)]
   const day = (ms: number): string => `${new Date(ms).toISOString().slice(0, 16).replace('T', ' ')} UTC`
   const kind = isVerified ? 'error' : 'expiry'
