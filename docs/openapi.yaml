@@ -2152,6 +2152,62 @@ paths:
         '200': {description: 'The code of GET. No headers, no body.'}
         default: {description: 'The code of GET. No headers, no body.'}
     x-501-methods: [DELETE, PATCH, POST, PUT]
+  /rehearsal:
+    get:
+      tags: [unrouted]
+      operationId: get_rehearsal
+      summary: No such read endpoint; falls through to the health-check handler
+      security:
+      - {}
+      responses:
+        '503': {$ref: '#/components/responses/StatusNotOk'}
+        default: {$ref: '#/components/responses/ErrorPage500'}
+    head:
+      tags: [unrouted]
+      operationId: head_rehearsal
+      summary: Falls through to the health-check handler, which matches no condition for this path
+      security:
+      - {}
+      responses:
+        '503': {$ref: '#/components/responses/Bare503'}
+    options:
+      tags: [unrouted]
+      operationId: options_rehearsal
+      summary: Falls through to the health-check handler, which matches no condition for this path
+      security:
+      - {}
+      responses:
+        '503': {$ref: '#/components/responses/Bare503'}
+    post:
+      tags: [action]
+      operationId: post_rehearsal
+      summary: This member tries a new replication login to each possible leader now, which takes at most a few seconds
+      security:
+      - {}
+      - basicAuth: []
+      - mutualTLS: []
+      parameters:
+      - name: member
+        in: query
+        description: Tries only the login to this member
+        schema: {type: string}
+      responses:
+        '200':
+          description: The results
+          headers:
+            Server: {$ref: '#/components/headers/Server'}
+            Date: {$ref: '#/components/headers/Date'}
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [replication_logins]
+                properties:
+                  replication_logins: {type: array, items: {$ref: '#/components/schemas/ReplicationLogin'}}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        default: {$ref: '#/components/responses/ErrorPage500'}
+    x-501-methods: [DELETE, PATCH, PUT]
   /warm:
     get:
       tags: [read]
@@ -4185,6 +4241,14 @@ components:
               writes: {type: string, enum: [continue, stop, unknown]}
               because: {type: [string, 'null'], description: Why writes would stop or why that is unknown}
               lostBytes: {type: [number, 'null'], description: The most WAL of acknowledged commits that would be lost; null if unknown}
+        rehearsal:
+          type: object
+          description: Whether the members' last new replication logins to each possible leader worked. Absent without a leader or a second running member
+          required: [result, ageMs, text]
+          properties:
+            result: {type: string, enum: [passed, failed, unknown]}
+            ageMs: {type: [number, 'null'], description: The age of the oldest login that decides the result; null if that is unknown}
+            text: {type: string}
         lacksFailover: {type: boolean, description: "The loss of the leader would stop writes, and expect_redundancy is not false"}
         witnesses:
           type: array
@@ -4289,6 +4353,10 @@ components:
                 properties:
                   member: {type: string}
                   port: {type: string, enum: [rest, postgres]}
+            replication_logins:
+              description: Its last rehearsed replication login to each possible leader
+              type: array
+              items: {$ref: '#/components/schemas/ReplicationLogin'}
             checkup_pending: {type: boolean, description: Its agent has not checked the libraries and collation versions since it started}
             wait:
               description: What keeps this member from taking the free leader lock, or from being promoted (waits.md)
@@ -4333,6 +4401,15 @@ components:
             slots: {type: array, items: {type: object}}
             disks: {type: array, items: {type: object}}
             work: {type: array, items: {$ref: '#/components/schemas/WorkProgress'}, description: Long operations in progress}
+    ReplicationLogin:
+      type: object
+      required: [member, outcome, age_ms]
+      properties:
+        member: {type: string, description: The member whose PostgreSQL was tried}
+        outcome: {type: string, enum: [passed, refused, unanswered, untried], description: Only `refused` proves that replication would fail}
+        age_ms: {type: [number, 'null']}
+        error: {type: string}
+        streaming: {type: boolean, description: A stream from that member is open}
     SiteLag:
       type: object
       description: The WAL of the primary site that the standby site has not received

@@ -159,6 +159,7 @@ export class Agent {
       lockRefusal: parts.lockRefusal,
       ha: this.#ha,
       ask: peers.ask,
+      roundTripMs: peers.roundTripMs,
       config: () => settings.config,
       server,
       wake: this.#loop.wake,
@@ -303,6 +304,7 @@ export class Agent {
         }),
         checkup: () => this.#checkups.checkup(),
         unreachedPorts: () => this.#checkups.peerPorts.unreached(),
+        rehearsal: this.#checkups.rehearsal,
         routers: () => this.#routing.present,
         otherSite: this.#otherSite.report,
         roundTripMs: this.#parts.peers.roundTripMs,
@@ -403,6 +405,7 @@ export class Agent {
     try {
       const changed = await settings.reloadLocal()
       await this.#certificates.load(() => this.#applyConfiguration({ local: changed, sighup: true }))
+      this.#checkups.rehearsal.reloaded()
     } catch (error) {
       log
         .log('agent')
@@ -465,6 +468,8 @@ export class Agent {
       },
       backups: this.#backups.job,
       certificates: this.#certificates.job,
+      rehearsal: { run: () => this.#checkups.rehearsal.runDue() },
+      peerPorts: { run: () => this.#checkups.peerPorts.check() },
       checkup: this.#checkups.serverJob,
       accessFiles: this.#checkups.accessFilesJob,
       warming: this.#warming.job,
@@ -589,6 +594,7 @@ export class Agent {
       apiUrl: `${restapi.certfile === null ? 'http' : 'https'}://${restapi.connectAddress}/patroni`,
       proxyUrl: postgresql.proxyAddress === null ? null : connUrl(postgresql.proxyAddress, postgresql.database),
       raftAddress: this.#parts.store.raftGroup?.()?.self,
+      accessRules: this.#checkups.accessRules,
       ...(config.site === null ? {} : { site: config.site }),
       version: VERSION,
       tags: { ...publishedTags(config.tags), ...this.#inPlace.tags },

@@ -144,12 +144,25 @@ function tellingAll(): string {
     { of: 'data', freeBytes: 5, totalBytes: 10, fullInMs: null },
     { of: 'wal', freeBytes: 6, totalBytes: 20, fullInMs: null },
   ] as const
+  const logins = [
+    { member: 'n2', outcome: 'passed', error: '', ageMs: 1500, isStreaming: false },
+    { member: 'n3', outcome: 'refused', error: 'no entry', ageMs: 2000, isStreaming: false },
+    { member: 'n4', outcome: 'untried', error: 'not yet', ageMs: null, isStreaming: false },
+  ] as const
   return text(
     status,
     { kind: 'observed', observation: primarySeen({ slots }) },
-    { disks, successors: 2, leaseLeftMs: 18_500, otherSite: OTHER_SITE },
+    { disks, logins, successors: 2, leaseLeftMs: 18_500, otherSite: OTHER_SITE },
   )
 }
+
+test('the metrics show each rehearsed login with its age, and one without a result as unknown', () => {
+  const lines = tellingAll().matchAll(/^matriarch_replication_(\w+)\{.*peer="(.*)"\} (.*)$/gm)
+  assert.deepEqual(
+    Array.from(lines, ([, ...parts]) => parts.join(' ')),
+    ['login n2 1', 'login n3 0', 'login n4 -1', 'login_age_seconds n2 1.5', 'login_age_seconds n3 2'],
+  )
+})
 
 test('the metrics show disk use, slots, synchronous standbys and the problems that need a person', () => {
   const own = /^matriarch_(problem|sync|disk|slot|successors|lease|cycle).*$/gm

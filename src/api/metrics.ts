@@ -3,6 +3,7 @@ import { failoverPriority } from '../cluster/keys/tags.ts'
 import { lockOwner } from '../cluster/keys/view.ts'
 import { needsAction } from '../cluster/reports/member-problem.ts'
 import { writeStall } from '../cluster/reports/progress.ts'
+import { hasPassed, type RehearsedLogin } from '../cluster/reports/rehearsal.ts'
 import { syncMode } from '../cluster/settings/settings.ts'
 import { isObject } from '../cluster/text/json.ts'
 import { epochMs, parseTimestamp } from '../cluster/text/timestamp.ts'
@@ -21,6 +22,7 @@ export interface Outlook {
   readonly disks: readonly DiskSpace[]
   /** When each file's certificate expires, in milliseconds since 1970. */
   readonly certificates?: ReadonlyMap<string, number> | undefined
+  readonly logins?: readonly RehearsedLogin[] | undefined
   /** How many members could take over from this one now. It is `null` if this member does not lead, is alone, or has not asked them yet. */
   readonly successors: number | null
   readonly isNoFailoverAccepted?: boolean
@@ -266,6 +268,20 @@ export const METRICS: readonly Metric[] = [
     ({ successors, isNoFailoverAccepted }) => (successors === null ? null : Number(isNoFailoverAccepted ?? false)),
   ),
   gauge(
+    'matriarch_replication_login',
+    'The last rehearsed replication login of this member to each possible leader: 1 passed, 0 refused, -1 unknown.',
+    ({ logins = [] }) =>
+      logins.map((one) => ({
+        label: ['peer', one.member],
+        value: hasPassed(one) ? 1 : one.outcome === 'refused' ? 0 : -1,
+      })),
+  ),
+  gauge('matriarch_replication_login_age_seconds', 'Seconds since that login was tried.', ({ logins = [] }) =>
+    logins.flatMap(({ member, ageMs }) =>
+      ageMs === null ? [] : [{ label: ['peer', member] as const, value: Math.round(ageMs) / 1000 }],
+    ),
+  ),
+  gauge(
     'matriarch_lease_left_seconds',
     'For how long this leader may take writes without another renewal of its lease.',
     ({ leaseLeftMs }) => leaseLeftMs && leaseLeftMs / 1000,
@@ -339,7 +355,7 @@ export const METRICS: readonly Metric[] = [
   ),
   gauge(
     'matriarch_certificate_expiry_timestamp_seconds',
-    'When a server certificate of this member, or its CA, expires, in Unix time.',
+    'When a certificate of this member, or a CA that it trusts, expires, in Unix time.',
     ({ certificates = [] }) => [...certificates].map(([file, ms]) => ({ label: ['file', file], value: ms / 1000 })),
   ),
   gauge('matriarch_slot_held_bytes', 'WAL that this server keeps for a replication slot.', ({ observation }) =>

@@ -194,6 +194,7 @@ const ACTIONS: readonly (readonly [line: string, body?: string])[] = [
   ['POST /rejoin-check', '{"major": "17"}'],
   ['POST /rejoin-check'],
   ['GET /checkup'],
+  ['POST /rehearsal'],
   ['GET /warm'],
   ['POST /warm'],
   ['GET /backup-storage?id=x'],

@@ -75,6 +75,7 @@ export const metrics: ReadingHandler = async (_request, call) => {
       otherSite: insight.otherSite?.(),
       warmRatio: call.control.warming?.warmth?.ratio,
       certificates: call.control.certificates?.expiries,
+      logins: insight.rehearsal?.logins,
       leaseLeftMs: call.status.holdsLock ? insight.leaseLeftMs() : null,
       successors: call.status.holdsLock ? call.dashboard.successors(call) : null,
       isNoFailoverAccepted: call.dashboard.isNoFailoverAccepted(call),

@@ -13,6 +13,7 @@ import { journal } from './journal-page.ts'
 import { peerLease } from './peer-lease-endpoint.ts'
 import { probe } from './probe-endpoint.ts'
 import { cluster, description, failsafe, healthCheck, history, liveness, metrics, ready, status } from './reading.ts'
+import { rehearse } from './rehearsal.ts'
 import { checkRejoin } from './rejoin-endpoint.ts'
 import { routing, routingAnswer, routingStatus } from './routing-endpoint.ts'
 import { cancelSwitchover, failover, switchover } from './switchover.ts'
@@ -56,6 +57,7 @@ export const ROUTES: Readonly<Record<string, Partial<Readonly<Record<Method, Rou
   journal: { GET: read(journal) },
   activity: { GET: act(activity, NO_BODY) },
   checkup: { GET: act(checkup, NO_BODY) },
+  rehearsal: { POST: act(rehearse, NO_BODY) },
   warm: { GET: act(hotBlocks, NO_BODY), POST: act(topUp, NO_BODY) },
   dashboard: { GET: read(dashboard), POST: act(actOnMember) },
   config: { GET: read(readConfig), PATCH: act(patchConfig), PUT: act(replaceConfig) },

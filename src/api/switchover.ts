@@ -1,8 +1,9 @@
 import { parseRole } from '../cluster/instance.ts'
 import type { FailoverRequest } from '../cluster/keys/failover-request.ts'
 import { type ClusterView, leaderMember, lockOwner } from '../cluster/keys/view.ts'
+import { parseProblems } from '../cluster/reports/member-problem.ts'
 import { writeObstacle } from '../cluster/reports/write-obstacle.ts'
-import type { ClusterSettings } from '../cluster/settings/settings.ts'
+import { type ClusterSettings, syncMode } from '../cluster/settings/settings.ts'
 import {
   checkPossibility,
   checkRequest,
@@ -13,13 +14,15 @@ import {
   statusUnknown,
   unknownSite,
 } from '../cluster/switchover-check.ts'
-import { isObject, parseJson } from '../cluster/text/json.ts'
+import { isObject, type JsonObject, parseJson } from '../cluster/text/json.ts'
 import { printTimestamp } from '../cluster/text/timestamp.ts'
 import { textForm } from '../cluster/text/values.ts'
 import { elapsedMs, later } from '../cluster/time.ts'
+import { Fields } from '../diagnostics/status/fields.ts'
 import { badRequest } from './actions.ts'
 import { parseBody } from './body.ts'
 import { type Call, freshView, type Handler, onItsOwn, settingsOf, within } from './call.ts'
+import { checkSuccessors, needsStandby } from './rehearsal.ts'
 import { type ApiResponse, errorPage, storeUnavailable, text } from './response.ts'
 import { topUpCandidates } from './warm-endpoint.ts'
 
@@ -66,10 +69,17 @@ async function checkAndWrite(
   if (request.action !== asked && !isWarm)
     call.log.warning('The failover request names a leader, so it is handled as a switchover')
 
-  const refusal = request.scheduledAt
-    ? (unknownSite(view, request)?.text ?? null)
-    : await obstacle(view, settings, request, call)
+  const asker = { name: call.status.name, clock: call.clock, insight: call.control.insight, signal: call.signal }
+  const [refusal, successors] = await Promise.all([
+    request.scheduledAt ? (unknownSite(view, request)?.text ?? null) : obstacle(view, settings, request, call),
+    request.scheduledAt || isWarm ? null : checkSuccessors(view, settings, request, asker),
+  ])
   if (refusal !== null) return text(412, refusal)
+  if (successors?.kind === 'refused') return text(412, `switchover is not possible: ${successors.because}`)
+  if (successors?.kind === 'name') {
+    call.log.warning(`Switching over to ${successors.candidate}: ${successors.because}`)
+    return checkAndWrite(asked, { ...raw, candidate: successors.candidate }, call, false)
+  }
   if (isWarm || !settings.warmsStandbys || asked === 'failover' || request.scheduledAt)
     return write(view, request, call)
   await topUpCandidates(view, request, call)
@@ -150,7 +160,7 @@ async function outcome(
     )
     const progress = view ? requestProgress(view, request, leaderBefore) : null
     if (view && progress?.kind === 'succeeded') {
-      const because = await whyNoWrites(view, call, Math.max(1, elapsedMs(clock.now(), deadline)))
+      const because = await whyNoWrites(view, request.action, call, Math.max(1, elapsedMs(clock.now(), deadline)))
       if (because === null) return text(200, progress.text)
       waitMs = awaited === '' ? FIRST_POLL_MS : Math.min(waitMs * 1.3, POLL_MAX_MS)
       awaited = `${lockOwner(view)} has the leader lock and takes no writes yet: ${because}`
@@ -168,8 +178,14 @@ async function outcome(
  * Explains why the new leader takes no writes yet. It goes by the leader's own answer, or else by its member key.
  * @returns `null` if it takes writes, or leads a standby cluster
  */
-async function whyNoWrites(view: ClusterView, call: Call, leftMs: number): Promise<string | null> {
-  if (settingsOf(view, call.status).standbyCluster) return null
+async function whyNoWrites(
+  view: ClusterView,
+  action: ManualAction,
+  call: Call,
+  leftMs: number,
+): Promise<string | null> {
+  const settings = settingsOf(view, call.status)
+  if (settings.standbyCluster) return null
   const leader = leaderMember(view)?.data
   if (!leader) return 'it has no member key'
   const published = writeObstacle(leader.role, leader.problems)
@@ -182,7 +198,18 @@ async function whyNoWrites(view: ClusterView, call: Call, leftMs: number): Promi
   // Patroni ignores `writable`. Its role is `primary` once recovery has ended.
   const said = parseJson(reply.body)
   const isWritable = reply.status === 200 && isObject(said) && parseRole(said['role']) === 'primary'
-  return isWritable ? null : (published ?? 'GET /leader?writable=true fails there')
+  if (!isWritable) return published ?? 'GET /leader?writable=true fails there'
+  // A manual failover may be meant to give a lone member the lock, so only a switchover waits for a standby.
+  return action === 'switchover' && commitsWait(said, view, settings) ? 'no synchronous standby streams from it' : null
+}
+
+/** Whether commits would wait for a standby. The health check does not tell, because it passes for the first seconds of such a wait. */
+function commitsWait(leader: JsonObject, view: ClusterView, settings: ClusterSettings): boolean {
+  if (syncMode(settings) === 'off' || settings.paused) return false
+  if (parseProblems(leader['problems']).some(({ code }) => code === 'strict_mode_suspended')) return false
+  const isNeeded = needsStandby(settings) || view.sync.voters.some((name) => name !== lockOwner(view))
+  const senders = new Fields(leader).list('replication', (sender) => sender.text('sync_state'))
+  return isNeeded && !senders.some((state) => state === 'sync' || state === 'quorum')
 }
 
 /** Finds why the leader refused the switchover or failover, in this member's journal or else in the DCS. */

@@ -41,6 +41,9 @@ export const TASKS = {
   backups: { everyMs: 5 * MINUTE, backoff: { firstMs: MINUTE, maxMs: 60 * MINUTE } },
   /** The delay keeps the check out of a failover, which reloads PostgreSQL several times. */
   certificates: { delayMs: 3000, everyMs: MINUTE / 2, deadlineMs: MINUTE },
+  /** Each peer has its own schedule, which the task keeps. */
+  rehearsal: {},
+  peerPorts: { delayMs: MINUTE / 2, everyMs: MINUTE / 2 },
   /** The delay keeps this load off a server that has just started. */
   checkup: {
     delayMs: MINUTE,

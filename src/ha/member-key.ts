@@ -72,6 +72,7 @@ export async function memberData(ha: OwnMember, signal: AbortSignal): Promise<Js
   if (identity.proxyUrl !== null) data['proxy_url'] = identity.proxyUrl
   if (identity.site !== undefined) data['site'] = identity.site
   if (identity.raftAddress !== undefined) data['raft_addr'] = identity.raftAddress
+  if (identity.accessRules !== undefined) data['access_rules'] = identity.accessRules
   if (Object.keys(tags).length > 0) data['tags'] = tags
   if (Object.keys(pending).length > 0) {
     data['pending_restart'] = true

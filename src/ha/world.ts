@@ -49,6 +49,8 @@ export interface Identity {
   readonly proxyUrl: string | null
   readonly site?: string
   readonly raftAddress?: string | undefined
+  /** A digest of the rules in `pg_hba.conf`, by which the members compare them. */
+  readonly accessRules?: string | undefined
   readonly version: string
   /** Tags as published (spec configuration.md 12). */
   readonly tags: Tags

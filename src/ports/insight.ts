@@ -3,6 +3,7 @@ import type { FastFailoverState } from '../cluster/keys/peer-lease.ts'
 import type { ClusterView } from '../cluster/keys/view.ts'
 import type { Position, Verdict } from '../cluster/reports/journal-event.ts'
 import type { MemberProblem } from '../cluster/reports/member-problem.ts'
+import type { RehearsedLogin } from '../cluster/reports/rehearsal.ts'
 import type { RunningWork } from '../cluster/reports/work-progress.ts'
 import type { Activity } from './activity.ts'
 import type { Checkup } from './checkup.ts'
@@ -144,6 +145,12 @@ export interface Insight extends Distance {
   isCheckupPending?(): boolean
   /** Returns the ports of other standbys that the last check could not reach, and starts the next check. */
   unreachedPorts?(): Promise<readonly UnreachedPort[]>
+  /** The replication logins that this member would need after a change of leader. */
+  readonly rehearsal?: {
+    readonly logins: readonly RehearsedLogin[]
+    /** Tries the login to one member, or to all, now. */
+    afresh(member?: string): Promise<readonly RehearsedLogin[]>
+  }
   /** The names of the routers that are connected to this member. */
   routers?(): readonly string[]
   /** Returns the current state of fast failover, which reaches the member key only in the next cycle. `null` if fast failover is off. */

@@ -1,13 +1,14 @@
 import { repositoryAccess } from '../../backup/access.ts'
 import { backupTool } from '../../backup/tools/choose.ts'
 import { TASKS } from '../../cluster/background-tasks.ts'
-import { mayBePromoted } from '../../cluster/keys/member.ts'
-import { leaderMember, lockOwner } from '../../cluster/keys/view.ts'
+import { leaderMember, lockOwner, memberNamed } from '../../cluster/keys/view.ts'
 import type { ProblemCode } from '../../cluster/reports/member-problem.ts'
+import { BY_ROLE, type RehearsedLogin } from '../../cluster/reports/rehearsal.ts'
 import type { ClusterSettings } from '../../cluster/settings/settings.ts'
 import { errorText } from '../../cluster/text/error-text.ts'
 import { isObject } from '../../cluster/text/json.ts'
 import type { Config } from '../../config/types.ts'
+import { remedyForError } from '../../diagnostics/remedy.ts'
 import type { Ha } from '../../ha/world.ts'
 import type { Checkup, LatentFault, ServerCheckup } from '../../ports/checkup.ts'
 import type { Insight } from '../../ports/insight.ts'
@@ -16,7 +17,8 @@ import { confirmedErrors } from '../../postgres/configuration/binary-facts.ts'
 import { withIncludes } from '../../postgres/configuration/included-files.ts'
 import { autoConfPath, mainFilePath } from '../../postgres/configuration/main-file.ts'
 import { stampOf } from '../../postgres/configuration/managed-files.ts'
-import { askOnce } from '../../postgres/connection/sql.ts'
+import { askOnce, type SqlOutcome } from '../../postgres/connection/sql.ts'
+import { accessRulesDigest, hasAccessByRole } from '../../postgres/monitoring/access-rules.ts'
 import { checkServer } from '../../postgres/monitoring/checkup.ts'
 import { latentFaults } from '../../postgres/monitoring/latent-faults.ts'
 import { accessFileFaults, parameterFileFaults } from '../../postgres/monitoring/unloadable-files.ts'
@@ -28,6 +30,7 @@ import { hasGuard } from '../guard.ts'
 import { Host } from '../host.ts'
 import { missingProtections } from '../protections.ts'
 import { PeerPorts } from './peer-ports.ts'
+import { Rehearsal } from './rehearsal.ts'
 
 /** A login costs the agent some 10 ms of CPU, so this pause per database keeps the checkup near 0.1 % with any number of databases. */
 const PER_DATABASE_MS = 10_000
@@ -36,6 +39,7 @@ const ASK_MS = 10_000
 interface Parts {
   readonly ha: Pick<Ha, 'name' | 'clock' | 'problems' | 'memory' | 'log'>
   readonly ask: Insight['ask']
+  readonly roundTripMs: () => number
   readonly config: () => Config
   readonly server: LocalPostgres
   /** Starts a cycle, which publishes the member key. */
@@ -48,17 +52,25 @@ interface Parts {
 /** Checks this member for `matriarchctl doctor`. The checks that decide whether it is fit to lead also run as background tasks. */
 export class Checkups {
   readonly peerPorts: PeerPorts
+  readonly rehearsal: Rehearsal
   readonly #parts: Parts
   /** The paths and a fingerprint of the parameter files at the last check, or `null` unless that check found them free of faults. */
   #faultless: { readonly paths: readonly string[]; readonly mark: string } | null = null
   /** The result of the last checkup, or why it failed. */
   #found: ServerCheckup | string = 'it has not been checked'
   #isPending = true
+  #rulesDigest: string | undefined
   #reading: Promise<Checkup['repository']> | null = null
 
   constructor(parts: Parts) {
     this.#parts = parts
     this.peerPorts = new PeerPorts(parts)
+    this.rehearsal = new Rehearsal({ ...parts, sql: parts.server.ports.sql })
+  }
+
+  /** The member key publishes this as `access_rules`. */
+  get accessRules(): string | undefined {
+    return hasAccessByRole(this.#parts.config().postgresql) ? BY_ROLE : this.#rulesDigest
   }
 
   /** Until a checkup has succeeded, the absence of a problem says nothing about this member. */
@@ -72,7 +84,7 @@ export class Checkups {
       const { postgres } = this.#parts.server.ports
       return postgres.state === 'running' ? String(postgres.current()?.pid) : null
     },
-    run: async (signal) => (await Promise.all([this.#checkServer(signal), this.peerPorts.check()]))[0],
+    run: (signal) => this.#checkServer(signal),
   }
 
   /**
@@ -97,7 +109,9 @@ export class Checkups {
     if (last && last.mark === (await markOf(last.paths)) && last === this.#faultless) return {}
     const paths = await withIncludes([mainFilePath(config()), autoConfPath(config())])
     const mark = await markOf(paths)
-    const found = await accessFileFaults((text) => sql.query(text, [], signal), sql.serverVersion)
+    const ask = (text: string): Promise<SqlOutcome> => sql.query(text, [], signal)
+    const found = await accessFileFaults(ask, sql.serverVersion)
+    this.#rulesDigest = (await accessRulesDigest(ask, config().postgresql)) ?? this.#rulesDigest
     if (found === null) return { failed: true }
     const tools = { commands: new Commands(config, ha.clock), clock: ha.clock }
     const parameterFaults = await parameterFileFaults(
@@ -177,35 +191,42 @@ export class Checkups {
     const own = latentFaults(config(), (sql) =>
       askOnce({ connector, clock: ha.clock }, superuserKeywords, { sql, limitMs: ASK_MS }, signal),
     )
-    return [...(await Promise.all([own, this.#tryFutureLeaders()])).flat(), ...missing]
+    return [...(await Promise.all([own, this.#tryLogins()])).flat(), ...missing]
   }
 
-  /**
-   * Tries this member's logins on the replicas that may be promoted. Otherwise a wrong password or access rule would show only after a failover:
-   * no member logs in to a replica until it leads, and the leader uses its own passwords only after it has stepped down.
-   */
-  async #tryFutureLeaders(): Promise<readonly LatentFault[]> {
+  /** Rehearses the replication logins afresh. The rewind user's logins to the possible successors are tried only here, because no commit needs them. */
+  async #tryLogins(): Promise<readonly LatentFault[]> {
     const { ha, config, server, signal } = this.#parts
     const { name, postgresql } = config()
+    const logins = await this.rehearsal.afresh()
     const { view } = ha.memory.store
-    // With a separate `pg_hba_<role>` for each role, a replica's access rules say nothing about those that it would have as the leader.
-    if (!view || Object.keys(postgresql.section).some((key) => key.startsWith('pg_hba_'))) return []
+    if (!view) return []
     const questions = new UpstreamQuestions({ config, connector: server.ports.sql.connector, clock: ha.clock })
-    const users = postgresql.useRewind ? (['replication', 'rewind'] as const) : (['replication'] as const)
-    const tries = view.members
-      .filter(
-        (one) => ![name, lockOwner(view)].includes(one.name) && one.data.state === 'running' && mayBePromoted(one),
-      )
-      .flatMap((member) =>
-        users.map(async (user): Promise<readonly LatentFault[]> => {
-          const refusal = await questions.refusalOf({ kind: 'member', member }, user, signal)
-          if (refusal === null) return []
-          const text = `it could not ${user === 'rewind' ? 'be rewound' : 'replicate'} from ${member.name} after a change of leader: ${refusal}`
-          const todo = `Admit this host in pg_hba.conf on ${member.name}, or correct postgresql.authentication on ${name}.`
-          return [{ code: `${user}_login`, severity: 'warning', text, todo }]
-        }),
-      )
-    return (await Promise.all(tries)).flat()
+    const refused = (user: 'replication' | 'rewind', peer: string, error: string): LatentFault => {
+      const when = peer === lockOwner(view) ? 'on a new connection' : 'after a change of leader'
+      const text = `it could not ${user === 'rewind' ? 'be rewound' : 'replicate'} from ${peer} ${when}: ${error}`
+      const todo = remedyForError(error) ?? `Look for the cause in the PostgreSQL log of ${peer}.`
+      return { code: `${user}_login`, severity: 'warning', text, todo }
+    }
+    const faultsOf = async ({
+      member: peer,
+      outcome,
+      error,
+      ageMs,
+    }: RehearsedLogin): Promise<readonly LatentFault[]> => {
+      if (outcome === 'unanswered') {
+        const text = `not checked: whether ${name} could replicate from ${peer} (${error})`
+        return [{ code: 'not_checked', severity: 'unknown', text, todo: remedyForError(error) ?? 'Check again.' }]
+      }
+      const member = memberNamed(view, peer)
+      const needsRewind = postgresql.useRewind && member && ageMs !== null && peer !== lockOwner(view)
+      const refusal = needsRewind ? await questions.refusalOf({ kind: 'member', member }, 'rewind', signal) : null
+      return [
+        ...(outcome === 'refused' ? [refused('replication', peer, error)] : []),
+        ...(refusal === null ? [] : [refused('rewind', peer, refusal)]),
+      ]
+    }
+    return (await Promise.all(logins.map(faultsOf))).flat()
   }
 
   async #readRepository(): Promise<Checkup['repository']> {

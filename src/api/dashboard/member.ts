@@ -1,4 +1,5 @@
 import { withDistance } from '../../cluster/distance.ts'
+import { loginsJson } from '../../cluster/reports/rehearsal.ts'
 import { waitJson } from '../../cluster/reports/waits.ts'
 import { progressDocument } from '../../cluster/reports/work-progress.ts'
 import { syncMode } from '../../cluster/settings/settings.ts'
@@ -62,6 +63,7 @@ export async function memberDocument(call: ReadingCall): Promise<JsonObject> {
         ? { without_wal_ms: observation.withoutWalMs }
         : {}),
       ...(unreached.length > 0 ? { unreached_ports: unreached.map((one) => ({ ...one })) } : {}),
+      ...(insight.rehearsal ? { replication_logins: loginsJson(insight.rehearsal.logins) } : {}),
       ...(insight.isCheckupPending?.() ? { checkup_pending: true } : {}),
       ...(insight.isAgentStopping?.() ? { agent_stopping: true } : {}),
       ...(now.holdsLock ? fastFailoverOf(call) : {}),

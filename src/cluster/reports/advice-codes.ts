@@ -15,6 +15,8 @@ export const STATUS_REASONS = {
   wrong_address: "Another member answers at this member's `restapi.connect_address`.",
   rest_unreachable: "The member's agent renews its key and its PostgreSQL runs, but its REST API does not answer.",
   link_broken: 'A connection between two standbys fails, and a failover would need it.',
+  login_refused: 'A member refuses new replication connections from another, and a failover would need them.',
+  access_rules_differ: "The rules for clients in a possible successor's `pg_hba.conf` differ from the leader's.",
   no_redundancy: 'The loss of one host can stop all writes.',
   single_copy: 'No standby streams from the primary, so new commits have one copy. This is also its `code`.',
   local_commits: 'A default of `synchronous_commit` lets commits skip the standbys.',

@@ -1,5 +1,6 @@
 import { isSyncMember } from '../../cluster/keys/sync-state.ts'
 import { leaderMember, lockOwner, memberNamed } from '../../cluster/keys/view.ts'
+import { withOtherAccessRules } from '../../cluster/reports/rehearsal.ts'
 import { syncMode } from '../../cluster/settings/settings.ts'
 import { isStatusUnknown, type ManualAction } from '../../cluster/switchover-check.ts'
 import type { JsonObject } from '../../cluster/text/json.ts'
@@ -95,6 +96,8 @@ async function settle(session: Session, group: Group, options: ManualOptions): P
     action === 'switchover' && !options.allowUnfit
       ? await fitCandidate(session, group, named, options.site ?? null)
       : named
+  for (const name of withOtherAccessRules(group.view).filter((one) => one === (candidate || one)))
+    session.log.warning(`pg_hba.conf on ${name} differs from that on ${leader}, so clients may be locked out there`)
   const loss = action === 'failover' ? failoverLoss(group.view, candidate) : null
   if (loss !== null && !group.settings.standbyCluster) session.log.warning(loss)
   if (action === 'failover' && !force) await acceptAsynchronous(session, group, candidate ?? '')

@@ -50,7 +50,7 @@ export function statusScreen(state: ClusterState, last: Story | null, width = WI
 }
 
 function screenLines(state: ClusterState, last: Story | null, width: number, cuts: Brevity): readonly string[] {
-  const { scope, verdict, members, ifLeaderIsLost, planned, lockOwner } = state
+  const { scope, verdict, members, ifLeaderIsLost, rehearsal, planned, lockOwner } = state
   // An older agent may say that clients cannot write and yet list no problem, so the verdict is added as one.
   const problems = listedProblems({ verdict, problems: withVerdict(state.problems, verdict) })
   const wrapped = (text: string): string[] => wrap(text, width, '')
@@ -68,6 +68,7 @@ function screenLines(state: ClusterState, last: Story | null, width: number, cut
     ...(state.otherSite ? wrapped(state.otherSite.text) : []),
     ...(ifLeaderIsLost === null ? [] : wrapped(ifLeaderIsLost)),
     ...(cuts.otherLosses ? [] : otherLosses(state).flatMap(wrapped)),
+    ...(rehearsal && (rehearsal.result === 'unknown' || !cuts.otherLosses) ? wrapped(rehearsal.text) : []),
     ...(planned ? [`Planned: switchover at ${planned.at}${planned.to === null ? '' : ` to ${planned.to}`}`] : []),
     ...(last && !cuts.last ? ['', ...lastLines(last, lockOwner, width, cuts)] : []),
     ...wrapped(more.length === 0 ? seen : `${seen} More: ${more.join(', ')}`),

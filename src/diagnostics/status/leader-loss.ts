@@ -19,6 +19,7 @@ import { type Forecast, hostsOf, type Layout, OBSTACLES, outcomeOf, standbysNeed
 import { networkDelay } from './network-delay.ts'
 import { mayRealDataBeOutside } from './outsiders.ts'
 import { hostAt, votesOf } from './raft-group.ts'
+import { cannotFollow, doubtAboutLogins, lockedOutText } from './rehearsal.ts'
 import { backlogText, brokenLinks, followsLate, lateStandbysText } from './slow-failover.ts'
 import {
   isLeaderChanging,
@@ -51,7 +52,11 @@ export function layoutOf(facts: ClusterFacts): Layout | null {
     },
     successors: successors(facts).filter((name) => first.includes(name) || streams(name)),
     standbysOf: (primary, lost) =>
-      facts.standbysOf(primary, lost).filter((name) => streams(name) && (primary === leader.name || !isLate(name))),
+      facts
+        .standbysOf(primary, lost)
+        .filter(
+          (name) => streams(name) && (primary === leader.name || !(isLate(name) || cannotFollow(facts, name, primary))),
+        ),
   }
 }
 
@@ -118,7 +123,9 @@ function doubtAbout(facts: ClusterFacts, layout: Layout, leader: HeardMember, lo
     (hearsStore(facts) ? doubts[0] : null) ??
     whyKeysAreUnsettled(facts, leader) ??
     // Broken connections between standbys matter only in a synchronous mode, because otherwise the new leader needs no other member.
-    (leaderStays || syncMode(settings) === 'off' ? null : brokenLinks(facts)[0]) ??
+    (leaderStays || syncMode(settings) === 'off'
+      ? null
+      : (brokenLinks(facts)[0] ?? doubtAboutLogins(facts, leader.name))) ??
     (!leaderStays || isAsIntended(verdictOf(facts)) ? null : `${leader.name} is not known to take writes now`)
   )
 }
@@ -161,8 +168,9 @@ export function ifLeaderIsLost(facts: ClusterFacts): string | null {
   const start = `If ${leader.name} were lost now:`
   if (because === PAUSED) return `${start} no automatic failover, because ${because}.`
   const names = namesText(leaders, 'or')
-  const late = outcomeOf(layout, leader.name).obstacle === 'no standby' ? lateStandbysText(facts, leader.name) : ''
-  const remedy = late && ` ${late}`
+  const lacksStandby = outcomeOf(layout, leader.name).obstacle === 'no standby'
+  const causes = lacksStandby ? [lockedOutText(facts, leader.name), lateStandbysText(facts, leader.name)] : []
+  const remedy = causes.map((cause) => cause && ` ${cause}`).join('')
   if (writes === 'stop')
     return `${start} ${leaders.length === 0 ? 'no failover' : `${names} would lead but take no writes`}, because ${because}.${remedy}`
   const takeover = (): string =>

@@ -20,6 +20,7 @@ export function readState(document: Json | undefined): ClusterState | null {
   const otherSite = readOtherSiteState(all.in('otherSite'))
   const planned = all.in('planned')
   const fastFailover = all.text('fastFailover')
+  const rehearsal = readRehearsal(all.in('rehearsal'))
   const [syncLeader, plannedAt] = [sync.text('leader'), planned.text('at')]
   return {
     at,
@@ -30,6 +31,7 @@ export function readState(document: Json | undefined): ClusterState | null {
     ifLeaderIsLost: all.text('ifLeaderIsLost'),
     ...(fastFailover && { fastFailover }),
     forecasts: all.list('forecasts', readForecast),
+    ...(rehearsal && { rehearsal }),
     ...(all.flag('lacksFailover') && { lacksFailover: true }),
     members: all.list('members', readMember),
     witnesses: all.list('witnesses', readWitness),
@@ -52,6 +54,16 @@ export function readState(document: Json | undefined): ClusterState | null {
     recoveryWindow: all.texts('recoveryWindow'),
     backups: all.has('backups') ? { lastMsAgo: all.in('backups').number('lastMsAgo') } : null,
     routers: Array.isArray(all.json('routers')) ? all.texts('routers') : null,
+  }
+}
+
+function readRehearsal(fields: Fields): ClusterState['rehearsal'] {
+  const [result, text] = [fields.text('result'), fields.text('text')]
+  if (text === null) return undefined
+  return {
+    result: result === 'passed' || result === 'failed' ? result : 'unknown',
+    ageMs: fields.number('ageMs'),
+    text,
   }
 }
 

@@ -18,6 +18,7 @@ import { type Layout, type Obstacle, singlePointsOfFailure } from './forecast.ts
 import { layoutOf } from './leader-loss.ts'
 import { awaitedStandbys } from './planned-work.ts'
 import { absentVoters } from './raft-group.ts'
+import { lockedOutText, otherAccessRules, refusedLogins } from './rehearsal.ts'
 import { lateStandbysText, linkProblems } from './slow-failover.ts'
 import { candidateWords, takeoverOf } from './takeover.ts'
 import { verdictOf } from './verdict.ts'
@@ -69,10 +70,11 @@ export function singleCopy(facts: ClusterFacts): Found | null {
 }
 
 export function missingRedundancy(facts: ClusterFacts, ofMembers: readonly Problem[]): readonly Found[] {
-  return [...fatalLosses(facts, ofMembers), ...linkProblems(facts)]
+  const rules = otherAccessRules(facts)
+  return [...refusedLogins(facts), ...fatalLosses(facts, ofMembers), ...linkProblems(facts), ...(rules ? [rules] : [])]
 }
 
-/** Reports single points of failure, unless their cause is already listed: a broken replica, an absent voter, or the lack of a successor. */
+/** Reports single points of failure, unless their cause is already listed: a broken replica, an absent voter, a refused login, or the lack of a successor. */
 function fatalLosses(facts: ClusterFacts, ofMembers: readonly Problem[]): readonly Found[] {
   const layout = layoutOf(facts)
   if (!layout || !hearsStore(facts) || !isAsIntended(verdictOf(facts))) return []
@@ -84,7 +86,9 @@ function fatalLosses(facts: ClusterFacts, ofMembers: readonly Problem[]): readon
   const isSmall = (layout.voters?.total ?? facts.members.length) < 3
   if (isSmall && !(facts.settings.expectsRedundancy ?? mayHaveBeenLarger(facts, layout))) return []
   const accept = way('edit_config', 'If the cluster is meant to be this small, set expect_redundancy to false.')
-  return singlePointsOfFailure(layout).map(({ obstacle, text, todo }) => {
+  const isLockedOut = lockedOutText(facts, layout.leader) !== ''
+  const points = singlePointsOfFailure(layout).filter(({ obstacle }) => obstacle !== 'no standby' || !isLockedOut)
+  return points.map(({ obstacle, text, todo }) => {
     const unready = ofMembers.flatMap(({ reason, member }) =>
       reason === 'not_ready' && member !== layout.leader ? (member ?? []) : [],
     )

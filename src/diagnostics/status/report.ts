@@ -1,6 +1,7 @@
 import { type FastFailoverState, parseFastFailoverState } from '../../cluster/keys/peer-lease.ts'
 import { type MemberProblem, parseProblems } from '../../cluster/reports/member-problem.ts'
 import { type ProgressVerdict, parseProgress } from '../../cluster/reports/progress.ts'
+import { parseLogins, type RehearsedLogin } from '../../cluster/reports/rehearsal.ts'
 import { parseVote } from '../../cluster/reports/vote.ts'
 import { parseWorkProgress, type RunningWork } from '../../cluster/reports/work-progress.ts'
 import { parseSilenceReport, type SilenceReport } from '../../cluster/silences.ts'
@@ -65,6 +66,8 @@ export interface MemberReport {
   /** Its `recovery_min_apply_delay`. Only members in a synchronous mode report this. */
   readonly applyDelayMs?: number | null
   readonly unreached?: readonly UnreachedPort[]
+  /** Its rehearsed replication logins. Patroni and releases up to 5.4 send none. */
+  readonly logins?: readonly RehearsedLogin[] | null
   /** It has not checked its libraries and collation versions since its agent started. */
   readonly isCheckupPending: boolean
   /** Its agent was told to end, and still answers while the poolers pause their clients. */
@@ -172,6 +175,7 @@ export function readReport(document: Json | undefined): MemberReport | null {
       const [member, port] = [one.text('member'), one.text('port')]
       return member !== null && (port === 'rest' || port === 'postgres') ? { member, port } : null
     }),
+    logins: parseLogins(own.json('replication_logins')),
     isCheckupPending: own.flag('checkup_pending'),
     wait: readWait(own.in('wait')),
     isAgentStopping: own.flag('agent_stopping'),

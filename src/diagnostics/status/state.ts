@@ -23,6 +23,7 @@ import type { OtherSiteState } from './other-site-report.ts'
 import { stoppedLastLeader } from './pause.ts'
 import { problemsOf, withVerdict } from './problems.ts'
 import { type Witness, witnessesOf } from './raft-group.ts'
+import { type RehearsalState, rehearsalOf } from './rehearsal.ts'
 import type { DiskReport, MemberReport, SlotReport } from './report.ts'
 import { stallWords } from './stalls.ts'
 import { type Takeover, takeoverOf } from './takeover.ts'
@@ -84,6 +85,8 @@ export interface ClusterState {
   readonly fastFailover?: string
   /** One for each member and witness that is up. */
   readonly forecasts: readonly Forecast[]
+  /** It is absent if there is no leader or no other running member. */
+  readonly rehearsal?: RehearsalState
   /** The loss of the leader would stop writes, and `expect_redundancy: false` has not accepted that. */
   readonly lacksFailover?: true
   readonly members: readonly MemberState[]
@@ -119,6 +122,7 @@ export function stateOf(facts: ClusterFacts): ClusterState {
   const forecasts = forecastsOf(facts)
   const fastFailover = fastFailoverStatistics(facts)
   const otherSite = otherSiteOf(facts)
+  const rehearsal = rehearsalOf(facts)
   const isFatal = forecasts.some(({ host, writes }) => host === leaderOf(facts)?.name && writes === 'stop')
   return {
     at,
@@ -129,6 +133,7 @@ export function stateOf(facts: ClusterFacts): ClusterState {
     ifLeaderIsLost: ifLeaderIsLost(facts),
     ...(fastFailover && { fastFailover }),
     forecasts,
+    ...(rehearsal && { rehearsal }),
     ...(isFatal && !settings.standbyCluster && settings.expectsRedundancy !== false && { lacksFailover: true }),
     members: facts.members.map((member) => memberState(facts, member)),
     witnesses: witnessesOf(facts),

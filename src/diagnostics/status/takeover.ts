@@ -18,6 +18,7 @@ import {
 } from './facts.ts'
 import { OBSTACLES, outcomeOf } from './forecast.ts'
 import { doubtAboutVerdict, layoutOf } from './leader-loss.ts'
+import { whyNoCommits } from './rehearsal.ts'
 
 /** Whether this member could become the leader. Scripts read `can` before a switchover. */
 export interface Takeover {
@@ -38,6 +39,8 @@ export function takeoverOf(facts: ClusterFacts, candidate: Prospect): Takeover {
   const { member } = candidate
   const layout = layoutOf(facts)
   const can = successors(facts).includes(member) && !defectsOf(facts, member)?.isSure
+  const lockedOut = can ? whyNoCommits(facts, member) : null
+  if (lockedOut !== null) return { can: false, words: lockedOut }
   const obstacle = can && layout ? outcomeOf({ ...layout, successors: [member] }, layout.leader).obstacle : null
   if (obstacle !== null) {
     const reservation = OBSTACLES[obstacle]

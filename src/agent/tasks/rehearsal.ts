@@ -1,0 +1,165 @@
+import { withDistance } from '../../cluster/distance.ts'
+import type { Member } from '../../cluster/keys/member.ts'
+import { leaderMember, lockOwner } from '../../cluster/keys/view.ts'
+import { memberAddress } from '../../cluster/reports/member-rows.ts'
+import { accessRulesOf, BY_ROLE, possibleUpstreams, type RehearsedLogin } from '../../cluster/reports/rehearsal.ts'
+import { backoff, elapsedMs, type Instant, LONG_AGO, later } from '../../cluster/time.ts'
+import type { Config } from '../../config/types.ts'
+import type { Ha } from '../../ha/world.ts'
+import { withBudget } from '../../ports/clock.ts'
+import type { TaskOutcome } from '../../ports/scheduler.ts'
+import { upstreamKeywords } from '../../postgres/connection/credentials.ts'
+import type { SqlSessions } from '../../postgres/connection/sql-sessions.ts'
+import { type Trial, tryReplicationLogin } from '../../postgres/connection/trial-login.ts'
+import { hasAccessByRole } from '../../postgres/monitoring/access-rules.ts'
+
+const MINUTE = 60_000
+const LOGIN_MS = 5000
+/** A server that has just appeared is left alone for this long, which keeps the logins out of a switchover. */
+const FIRST_MS = 3000
+const ROLE_VERSION = 'SELECT xmin::text AS version FROM pg_catalog.pg_authid WHERE rolname = $1'
+const PENDING: Trial = { outcome: 'untried', error: 'it has not been tried yet' }
+const OTHER_RULES: Trial = { outcome: 'untried', error: 'the access rules depend on the role' }
+
+interface Parts {
+  readonly ha: Pick<Ha, 'name' | 'clock' | 'memory' | 'log'>
+  readonly config: () => Config
+  readonly sql: Pick<SqlSessions, 'connector' | 'query' | 'lastObserved'>
+  readonly roundTripMs: () => number
+  readonly signal: AbortSignal
+}
+
+interface Peer {
+  member: Member
+  last: Trial
+  triedAt: Instant | null
+  dueAt: Instant
+  /** The logins in a row that have failed in the same way. */
+  failures: number
+  running: Promise<void> | null
+}
+
+/**
+ * Tries the replication logins that this member would need after a change of leader. Invariant: it has at most one login to each peer at a time.
+ * Unless a user asks or reloads, a login that has passed is repeated only after a minute.
+ */
+export class Rehearsal {
+  readonly #parts: Parts
+  #peers = new Map<string, Peer>()
+  /** The version of the replication role's row, while its password is refused. */
+  #roleVersion: unknown = null
+
+  constructor(parts: Parts) {
+    this.#parts = parts
+  }
+
+  /** The last result for each possible upstream. Reading it starts no login. */
+  get logins(): readonly RehearsedLogin[] {
+    const now = this.#parts.ha.clock.now()
+    return [...this.#peers.values()].map(({ member, last: { outcome, error }, triedAt }) => ({
+      member: member.name,
+      outcome,
+      error,
+      ageMs: triedAt === null ? null : elapsedMs(triedAt, now),
+      isStreaming: this.#streamsFrom(member),
+    }))
+  }
+
+  /** A reload may have brought another password or certificate, so the next run tries every login. */
+  reloaded(): void {
+    for (const peer of this.#peers.values()) void Promise.allSettled([peer.running]).then(() => (peer.dueAt = LONG_AGO))
+  }
+
+  /** Tries the login to one member, or to all, whatever its backoff. */
+  async afresh(member?: string): Promise<readonly RehearsedLogin[]> {
+    const isAsked = (name: string): boolean => name === (member ?? name)
+    await Promise.all(this.#currentPeers().map((peer) => (isAsked(peer.member.name) ? this.#try(peer) : null)))
+    return this.logins.filter((one) => isAsked(one.member))
+  }
+
+  /** Tries the logins that are due. During a change of leader it tries none, because the standbys then need the WAL senders. */
+  async runDue(): Promise<TaskOutcome> {
+    const { clock, memory } = this.#parts.ha
+    const peers = this.#currentPeers()
+    const role = memory.store.view && leaderMember(memory.store.view)?.data.role
+    if (role !== 'primary' && role !== 'standby_leader') return {}
+    await Promise.all(peers.filter(({ dueAt }) => dueAt <= clock.now()).map((peer) => this.#try(peer)))
+    await this.#noticeRoleChange(peers.filter(({ last }) => last.isBadPassword))
+    const leftMs = Math.min(...peers.map(({ dueAt }) => elapsedMs(clock.now(), dueAt)))
+    // Waiting for the next cycle would make the minute longer by up to `loop_wait`.
+    return leftMs < memory.settings.loopWaitMs ? { repeatMs: Math.max(1, Math.ceil(leftMs)) } : {}
+  }
+
+  /** Forgets a server that has stopped or moved. While the DCS does not answer, the peers stay as they were. */
+  #currentPeers(): readonly Peer[] {
+    const { name, clock, memory } = this.#parts.ha
+    const { view } = memory.store
+    if (!view) return [...this.#peers.values()]
+    const dueAt = later(clock.now(), FIRST_MS)
+    const peers = possibleUpstreams(view, name).map((member): Peer => {
+      const known = this.#peers.get(member.name)
+      if (known?.member.data.connUrl === member.data.connUrl) return Object.assign(known, { member })
+      return { member, last: PENDING, triedAt: null, dueAt, failures: 0, running: null }
+    })
+    this.#peers = new Map(peers.map((peer) => [peer.member.name, peer]))
+    return peers
+  }
+
+  #try(peer: Peer): Promise<void> {
+    peer.running ??= this.#logIn(peer).finally(() => (peer.running = null))
+    return peer.running
+  }
+
+  async #logIn(peer: Peer): Promise<void> {
+    const { clock, log } = this.#parts.ha
+    const [begunAt, before] = [clock.now(), peer.last]
+    const trial = await this.#trial(peer.member)
+    const isRepeated = trial.outcome === before.outcome && trial.isBadPassword === before.isBadPassword
+    peer.failures = isRepeated ? peer.failures + 1 : 0
+    peer.last = trial
+    peer.triedAt = trial === OTHER_RULES ? null : begunAt
+    peer.dueAt = later(begunAt, pauseAfter(trial, peer.failures))
+    if (trial.outcome === 'refused' && trial.error !== before.error)
+      log.warning(`A new replication connection to ${peer.member.name} would fail: ${trial.error}`)
+  }
+
+  async #trial(member: Member): Promise<Trial> {
+    const { ha, config, sql, signal } = this.#parts
+    const { view } = ha.memory.store
+    const { postgresql } = config()
+    // A member that does not publish its access rules is assumed to be configured like this one.
+    const rules = accessRulesOf(member)
+    const isByRole = rules === null ? hasAccessByRole(postgresql) : rules === BY_ROLE
+    if (isByRole && !(view && lockOwner(view) === member.name)) return OTHER_RULES
+    const keywords = upstreamKeywords({ kind: 'member', member }, postgresql.replication, config())
+    if (!keywords) return { outcome: 'untried', error: 'the member publishes no address' }
+    return withBudget(ha.clock, withDistance(LOGIN_MS, 'login', this.#parts), signal, (budget) =>
+      tryReplicationLogin(sql.connector, keywords, this.#streamsFrom(member), budget),
+    )
+  }
+
+  /** An ALTER ROLE reaches this server by replication, so a repaired password is noticed without another refused login. */
+  async #noticeRoleChange(refused: readonly Peer[]): Promise<void> {
+    const { config, sql, signal } = this.#parts
+    const before = this.#roleVersion
+    this.#roleVersion = null
+    if (refused.length === 0) return
+    const outcome = await sql.query(ROLE_VERSION, [config().postgresql.replication.username], signal)
+    this.#roleVersion = outcome.kind === 'rows' ? (outcome.rows[0]?.['version'] ?? 'no role') : before
+    if (before === null || before === this.#roleVersion) return
+    // The pause lets the other servers replay the change too.
+    for (const peer of refused) peer.dueAt = later(this.#parts.ha.clock.now(), 1000)
+  }
+
+  #streamsFrom(member: Member): boolean {
+    const receiver = this.#parts.sql.lastObserved?.walReceiver
+    const { host, port } = memberAddress(member)
+    return receiver?.status === 'streaming' && `${receiver.sender?.host}:${receiver.sender?.port}` === `${host}:${port}`
+  }
+}
+
+/** Only a rejected password can lock an account, so other failures are tried again sooner, and at least once a minute. */
+function pauseAfter({ outcome, isBadPassword }: Trial, earlierFailures: number): number {
+  if (isBadPassword) return backoff(MINUTE, 10 * MINUTE, earlierFailures)
+  return outcome === 'refused' || outcome === 'unanswered' ? backoff(5000, MINUTE, earlierFailures) : MINUTE
+}

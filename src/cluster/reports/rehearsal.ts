@@ -1,0 +1,100 @@
+/*
+ * Open streams outlive a wrong password, an expired certificate and a missing access rule, but a change of leader needs new logins. So each
+ * member rehearses them. This file says which logins those are, and how their results are published. No election reads them.
+ */
+import { type Member, mayBePromoted, streams } from '../keys/member.ts'
+import { replicatefrom } from '../keys/tags.ts'
+import { type ClusterView, leaderMember, lockOwner, memberNamed } from '../keys/view.ts'
+import { isObject, type Json, type JsonObject } from '../text/json.ts'
+import { inOneLine } from '../text/values.ts'
+
+/**
+ * Only `refused` proves that a WAL receiver would fail. `unanswered` means that no server answered in time. `untried` means that the login has not
+ * been tried yet, or that a trial says nothing about a WAL receiver.
+ */
+const OUTCOMES = ['passed', 'refused', 'unanswered', 'untried'] as const
+export type LoginOutcome = (typeof OUTCOMES)[number]
+
+/** The last replication login of one member to the PostgreSQL of `member`. */
+export interface RehearsedLogin {
+  readonly member: string
+  readonly outcome: LoginOutcome
+  /** The error, or why the login was not tried. It is empty if the login has passed. */
+  readonly error: string
+  /** `null` if there was no attempt. */
+  readonly ageMs: number | null
+  /** A stream from `member` is open, and would go on if that member were promoted. */
+  readonly isStreaming: boolean
+}
+
+export const ERROR_MAX = 200
+const LOGINS_MAX = 200
+/** A login that passed longer ago than this has missed a rehearsal, and no longer counts. */
+const FRESH_MS = 150_000
+
+/** The running members from which `name` streams, or may have to after a change of leader. */
+export function possibleUpstreams(view: ClusterView, name: string): readonly Member[] {
+  const [own, leader] = [memberNamed(view, name), lockOwner(view)]
+  if (!own || !streams(own)) return []
+  const others = view.members.filter((one) => one.name !== name && one.data.state === 'running')
+  // A cascading replica keeps its upstream through a change of leader, so the other members need not admit it.
+  const upstream = others.find((one) => one.name === replicatefrom(own.data.tags) && one.name !== leader)
+  return (upstream ? [upstream] : others).filter((one) => one.name === leader || mayBePromoted(one))
+}
+
+/** Whether the login shows that its member could not become a standby of the other one. */
+export function barsStream(login: RehearsedLogin | undefined): boolean {
+  return login?.outcome === 'refused' && !login.isStreaming
+}
+
+export function hasPassed({ outcome, ageMs }: RehearsedLogin): boolean {
+  return outcome === 'passed' && ageMs !== null && ageMs <= FRESH_MS
+}
+
+/** A member publishes this as its `access_rules`, instead of their digest, if they change with its role. */
+export const BY_ROLE = 'by role'
+
+export function accessRulesOf({ data: { raw } }: Member): string | null {
+  return typeof raw['access_rules'] === 'string' ? raw['access_rules'] : null
+}
+
+/** The possible successors whose rules for clients are known to differ from the leader's. */
+export function withOtherAccessRules(view: ClusterView): readonly string[] {
+  const digestOf = (member: Member | null): string | null => {
+    const rules = member?.data.state === 'running' ? accessRulesOf(member) : null
+    return rules === BY_ROLE ? null : rules
+  }
+  const wanted = digestOf(leaderMember(view))
+  if (wanted === null) return []
+  return view.members
+    .filter((one) => mayBePromoted(one) && (digestOf(one) ?? wanted) !== wanted)
+    .map(({ name }) => name)
+}
+
+export function loginsJson(logins: readonly RehearsedLogin[]): readonly JsonObject[] {
+  return logins.map(({ member, outcome, error, ageMs, isStreaming }) => ({
+    member,
+    outcome,
+    age_ms: ageMs === null ? null : Math.round(ageMs),
+    ...(error && { error }),
+    ...(isStreaming && { streaming: true }),
+  }))
+}
+
+/** @returns `null` if there is no list, as in the answers of Patroni and of releases up to 5.4 */
+export function parseLogins(value: Json | undefined): readonly RehearsedLogin[] | null {
+  if (!Array.isArray(value)) return null
+  return (value as readonly Json[]).slice(0, LOGINS_MAX).flatMap((one): RehearsedLogin[] => {
+    if (!isObject(one) || typeof one['member'] !== 'string') return []
+    const { member, error, age_ms: age } = one
+    return [
+      {
+        member,
+        outcome: OUTCOMES.find((known) => known === one['outcome']) ?? 'untried',
+        error: typeof error === 'string' ? inOneLine(error, ERROR_MAX) : '',
+        ageMs: typeof age === 'number' && age >= 0 ? age : null,
+        isStreaming: one['streaming'] === true,
+      },
+    ]
+  })
+}

@@ -1,0 +1,60 @@
+import { ERROR_MAX, type LoginOutcome } from '../../cluster/reports/rehearsal.ts'
+import { inOneLine } from '../../cluster/text/values.ts'
+import type { Budget } from '../../ports/clock.ts'
+import type { ConnectionKeywords } from './conninfo.ts'
+import { failureText, type SqlConnector, type SqlFailure } from './sql.ts'
+
+export interface Trial {
+  readonly outcome: LoginOutcome
+  readonly error: string
+  /** The server has checked the credentials and rejected them. A directory service may lock the account after a few such logins. */
+  readonly isBadPassword?: true
+}
+
+/**
+ * Opens a replication connection and closes it at once. It holds a WAL sender only during the login, and never counts as a synchronous standby,
+ * because only START_REPLICATION makes a connection one.
+ * @param isStreaming this member already has a WAL sender on that server
+ */
+export async function tryReplicationLogin(
+  connector: SqlConnector,
+  keywords: ConnectionKeywords,
+  isStreaming: boolean,
+  budget: Budget,
+): Promise<Trial> {
+  const connection = connector.connection({ ...keywords, replication: 'true', application_name: 'Matriarch rehearsal' })
+  try {
+    const failure = await connection.open(budget)
+    return failure === null || failure.kind === 'rows'
+      ? { outcome: 'passed', error: '' }
+      : judgeLogin(failure, isStreaming)
+  } finally {
+    connection.close()
+  }
+}
+
+/** The SQLSTATEs of a rejected authentication, a role without REPLICATION, and a lack of resources, such as WAL senders. */
+const REFUSED = /^(28|42501|53)/
+const STARTS_OR_STOPS = /^57P0/
+/** These errors have no SQLSTATE. libpq would meet them too. */
+const REFUSED_WITHOUT_CODE = /could not fork|certificate|altnames|does not support SSL/i
+const NO_ANSWER = /\bE(CONN|HOST|NET|TIMEDOUT|NOTFOUND|AI_|PIPE)|in time|cancelled|terminated|disconnected/
+
+/**
+ * Decides what a failed login says about a WAL receiver. The agent's client is not libpq: it lacks GSSAPI, for example. So an error that is not
+ * known to hit both proves nothing.
+ */
+export function judgeLogin(failure: SqlFailure, isStreaming: boolean): Trial {
+  const { sqlState = '' } = failure
+  const error = inOneLine(failureText(failure), ERROR_MAX)
+  const sourceFile = failure.kind === 'unreachable' ? failure.sourceFile : undefined
+  // PostgreSQL looks for a free WAL sender before it checks anything else.
+  const hasOwnSender = isStreaming && sqlState === '53300'
+  // A WAL receiver sends none of the agent's session settings, and may get its password from the server's environment.
+  if (hasOwnSender || sourceFile === 'guc.c' || error.includes('asks for the password'))
+    return { outcome: 'untried', error }
+  if (sqlState === '28P01' || (sqlState === '28000' && error.includes('authentication failed')))
+    return { outcome: 'refused', error, isBadPassword: true }
+  if (sqlState === '' ? REFUSED_WITHOUT_CODE.test(error) : REFUSED.test(sqlState)) return { outcome: 'refused', error }
+  return { outcome: STARTS_OR_STOPS.test(sqlState) || NO_ANSWER.test(error) ? 'unanswered' : 'untried', error }
+}
