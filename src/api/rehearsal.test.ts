@@ -16,8 +16,8 @@ interface Wish {
   readonly login: (from: string, to: string) => LoginOutcome | null
   readonly config?: JsonObject
   readonly path?: string
-  /** What the new leader says of its standby. */
-  readonly syncState?: string
+  /** What the new leader says of its standby. With `null` it does not answer. */
+  readonly syncState?: string | null
 }
 
 /** Sends the request to the leader n1. The candidate gets the lock as soon as the request is written. */
@@ -45,6 +45,7 @@ async function request(body: JsonObject, { login, config = STRICT, path = 'switc
     rehearsal: { logins: [], afresh: async (member) => tried('n1', member) },
     ask: async (from, { endpoint }) => {
       const logins = endpoint.startsWith('rehearsal') ? tried(from, endpoint.split('=')[1]) : null
+      if (!logins && syncState === null) return { kind: 'silent', reason: 'timed out' }
       const said = logins
         ? { replication_logins: loginsJson(logins) }
         : { role: 'primary', replication: [{ sync_state: syncState }] }
@@ -92,6 +93,8 @@ test('refused logins hold up neither a manual failover nor a switchover without 
 })
 
 test('a switchover does not report success while the commits of the new primary wait for a standby', async () => {
-  const { answer, leader } = await request(TO_N2, { login: () => 'unanswered', syncState: 'async' })
-  assert.deepEqual([answer.slice(0, 29), leader], ['503 Switchover status unknown', 'n2'])
+  for (const syncState of ['async', null]) {
+    const { answer, leader } = await request(TO_N2, { login: () => 'unanswered', syncState })
+    assert.deepEqual([answer.slice(0, 29), leader], ['503 Switchover status unknown', 'n2'])
+  }
 })

@@ -1,7 +1,6 @@
 import { parseRole } from '../cluster/instance.ts'
 import type { FailoverRequest } from '../cluster/keys/failover-request.ts'
 import { type ClusterView, leaderMember, lockOwner } from '../cluster/keys/view.ts'
-import { parseProblems } from '../cluster/reports/member-problem.ts'
 import { writeObstacle } from '../cluster/reports/write-obstacle.ts'
 import { type ClusterSettings, syncMode } from '../cluster/settings/settings.ts'
 import {
@@ -14,7 +13,7 @@ import {
   statusUnknown,
   unknownSite,
 } from '../cluster/switchover-check.ts'
-import { isObject, type JsonObject, parseJson } from '../cluster/text/json.ts'
+import { isObject, parseJson } from '../cluster/text/json.ts'
 import { printTimestamp } from '../cluster/text/timestamp.ts'
 import { textForm } from '../cluster/text/values.ts'
 import { elapsedMs, later } from '../cluster/time.ts'
@@ -33,6 +32,7 @@ const READ_AGAIN_MS = 2_000
 /** The new leader is polled, because the DCS does not show the moment when it takes writes. */
 const FIRST_POLL_MS = 30
 const POLL_MAX_MS = 1_000
+const NO_STANDBY = 'no synchronous standby streams from it'
 
 export const switchover: Handler = (request, call) => manual('switchover', request.body, call)
 export const failover: Handler = (request, call) => manual('failover', request.body, call)
@@ -188,7 +188,12 @@ async function whyNoWrites(
   if (settings.standbyCluster) return null
   const leader = leaderMember(view)?.data
   if (!leader) return 'it has no member key'
-  const published = writeObstacle(leader.role, leader.problems)
+  // A manual failover may be meant to give a lone member the lock, so only a switchover waits for a standby.
+  const awaitsStandby = action === 'switchover' && commitsNeedStandby(view, settings)
+  const isFollowed = view.members.some(
+    ({ data }) => data.replicationState === 'streaming' && data.timeline === leader.timeline,
+  )
+  const published = writeObstacle(leader.role, leader.problems) ?? (awaitsStandby && !isFollowed ? NO_STANDBY : null)
   const { apiUrl } = leader
   if (apiUrl === null) return published
   const reply = await within(call, Math.min(leftMs, POLL_MAX_MS), (budget) =>
@@ -199,17 +204,15 @@ async function whyNoWrites(
   const said = parseJson(reply.body)
   const isWritable = reply.status === 200 && isObject(said) && parseRole(said['role']) === 'primary'
   if (!isWritable) return published ?? 'GET /leader?writable=true fails there'
-  // A manual failover may be meant to give a lone member the lock, so only a switchover waits for a standby.
-  return action === 'switchover' && commitsWait(said, view, settings) ? 'no synchronous standby streams from it' : null
+  // The health check passes for the first seconds in which commits wait.
+  const senders = new Fields(said).list('replication', (sender) => sender.text('sync_state'))
+  return awaitsStandby && !senders.some((state) => state === 'sync' || state === 'quorum') ? NO_STANDBY : null
 }
 
-/** Whether commits would wait for a standby. The health check does not tell, because it passes for the first seconds of such a wait. */
-function commitsWait(leader: JsonObject, view: ClusterView, settings: ClusterSettings): boolean {
+function commitsNeedStandby(view: ClusterView, settings: ClusterSettings): boolean {
   if (syncMode(settings) === 'off' || settings.paused) return false
-  if (parseProblems(leader['problems']).some(({ code }) => code === 'strict_mode_suspended')) return false
-  const isNeeded = needsStandby(settings) || view.sync.voters.some((name) => name !== lockOwner(view))
-  const senders = new Fields(leader).list('replication', (sender) => sender.text('sync_state'))
-  return isNeeded && !senders.some((state) => state === 'sync' || state === 'quorum')
+  if (leaderMember(view)?.data.problems.some(({ code }) => code === 'strict_mode_suspended')) return false
+  return needsStandby(settings) || view.sync.voters.some((name) => name !== lockOwner(view))
 }
 
 /** Finds why the leader refused the switchover or failover, in this member's journal or else in the DCS. */
