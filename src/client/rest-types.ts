@@ -388,6 +388,13 @@ export interface ClusterState {
     /** The most WAL of acknowledged commits that would be lost; null if unknown */
     readonly lostBytes?: number | null
   }>
+  /** Whether the members' last new replication logins to each possible leader worked. Absent without a leader or a second running member */
+  readonly rehearsal?: {
+    readonly result: 'passed' | 'failed' | 'unknown'
+    /** The age of the oldest login that decides the result; null if that is unknown */
+    readonly ageMs: number | null
+    readonly text: string
+  }
   /** The loss of the leader would stop writes, and expect_redundancy is not false */
   readonly lacksFailover?: boolean
   /** The Raft voters that run no PostgreSQL */
@@ -489,6 +496,8 @@ export interface MemberReport {
       readonly member: string
       readonly port: 'rest' | 'postgres'
     }>
+    /** Its last rehearsed replication login to each possible leader */
+    readonly replication_logins?: readonly ReplicationLogin[]
     /** Its agent has not checked the libraries and collation versions since it started */
     readonly checkup_pending?: boolean
     /** What keeps this member from taking the free leader lock, or from being promoted (waits.md) */
@@ -541,6 +550,17 @@ export interface MemberReport {
     /** Long operations in progress */
     readonly work?: readonly WorkProgress[]
   }
+}
+
+export interface ReplicationLogin {
+  /** The member whose PostgreSQL was tried */
+  readonly member: string
+  /** Only `refused` proves that replication would fail */
+  readonly outcome: 'passed' | 'refused' | 'unanswered' | 'untried'
+  readonly age_ms: number | null
+  readonly error?: string
+  /** A stream from that member is open */
+  readonly streaming?: boolean
 }
 
 /** The WAL of the primary site that the standby site has not received */
