@@ -2,6 +2,8 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { ManualClock } from '../api/testing/clocks.ts'
 import { EMPTY_VIEW } from '../cluster/keys/view.ts'
+import { divide, leastTryMs, timeLeftMs } from '../http/budget.ts'
+import { budgetOf } from '../ports/clock.ts'
 import { StoreProbe } from './store-probe.ts'
 
 function scene() {
@@ -16,10 +18,13 @@ function scene() {
         store.connections += 1
         return { kind: 'ready' }
       },
-      async load({ signal }) {
+      async load(budget) {
+        // The adapters for etcd, Consul and Kubernetes decide in this way whether a request is worth sending.
+        if (!divide(timeLeftMs(clock, budget), 1, leastTryMs(10_000)))
+          return { kind: 'unknown', reason: 'no time left' }
         store.reads += 1
         if (!store.hangs) return { kind: 'done', value: EMPTY_VIEW }
-        await clock.sleep(60_000, signal)
+        await clock.sleep(60_000, budget.signal)
         return { kind: 'unknown', reason: 'timed out' }
       },
       async close() {
@@ -81,4 +86,15 @@ test('readOnce opens its own connection to the DCS, and closes it after the read
   const { clock, store, probe } = scene()
   const view = await probe.readOnce({ deadline: clock.now(), signal: new AbortController().signal })
   assert.deepEqual([view, store.reads, store.connections], [EMPTY_VIEW, 1, 0])
+})
+
+test('readOnce sends its request although the caller waits for less than a second, and ends when the caller does', async () => {
+  const { clock, store, probe } = scene()
+  const caller = new AbortController()
+  assert.equal(await probe.readOnce(budgetOf(clock, 800, caller.signal)), EMPTY_VIEW)
+  store.hangs = true
+  const read = probe.readOnce(budgetOf(clock, 800, caller.signal))
+  await clock.advance(800)
+  caller.abort()
+  assert.deepEqual([await read, store.reads], [null, 2])
 })

@@ -1,7 +1,7 @@
 import type { ClusterView } from '../cluster/keys/view.ts'
 import { elapsedMs, type Instant, LONG_AGO } from '../cluster/time.ts'
 import type { Store } from '../dcs/tree/store.ts'
-import { type Budget, type Clock, withBudget } from '../ports/clock.ts'
+import { type Budget, budgetOf, type Clock, withBudget } from '../ports/clock.ts'
 import type { Log } from '../ports/log.ts'
 
 /** This many requests within `WATCHED_MS` mean that a person is watching. Prometheus and a single `status` ask less often. */
@@ -63,11 +63,13 @@ export class StoreProbe {
   }
 
   /** Reads the DCS for one request. It does not wait for the connection to close, because the answer has a deadline. */
-  async readOnce(budget: Budget): Promise<ClusterView | null> {
-    const { open, log } = this.#parts
+  async readOnce({ signal }: Budget): Promise<ClusterView | null> {
+    const { open, log, clock } = this.#parts
+    // Most adapters send nothing with less than a second left, and the caller waits for less than that. So only its signal ends the read.
+    const budget = budgetOf(clock, READ_LIMIT_MS, signal)
     const store = open()
     try {
-      const read = (await store.start(budget.signal)).kind === 'ready' ? await store.load(budget) : null
+      const read = (await store.start(signal)).kind === 'ready' ? await store.load(budget) : null
       return read?.kind === 'done' ? read.value : null
     } catch (error) {
       log.error('The DCS could not be read for status', error)

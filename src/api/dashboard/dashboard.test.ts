@@ -335,3 +335,25 @@ test('commits that waited in the last HA cycle are no longer said to wait once t
   const state = readState(parseJson((await ask('GET /dashboard/state', undefined, { agent })).body))
   assert.equal(state?.verdict.code, 'writable')
 })
+
+test('without a primary the verdict does not depend on the age of the last cycle, also where a new client still sees the expired lock', async (t) => {
+  const [free, held] = [viewOf({ initialize: '1', 'members/n2': {} }), viewOf(HEALTHY_KEYS)]
+  const verdict = async (fresh: typeof free | null): Promise<unknown> => {
+    const agent = fakeAgent(
+      statusOf({ name: 'n2', role: 'replica', state: 'stopped', holdsLock: false, view: free }),
+      primarySeen({ inRecovery: true }),
+      {
+        storeHeardMsAgo: () => 8000,
+        lostMembers: () => [{ name: 'n1', apiUrl: null, goneForMs: 50_000 }],
+        freshView: async () => fresh,
+      },
+    )
+    return readState(parseJson((await ask('GET /dashboard/state', undefined, { agent })).body))?.verdict.code
+  }
+  const { env } = process
+  t.after(() => Object.assign(process, { env }))
+  process.env = {}
+  assert.deepEqual([await verdict(free), await verdict(held)], ['no-primary', 'not-known'])
+  process.env['KUBERNETES_SERVICE_HOST'] = '127.0.0.1'
+  assert.deepEqual([await verdict(held), await verdict(null)], ['no-primary', 'not-known'])
+})

@@ -158,7 +158,11 @@ export class Dashboard {
    */
   async #withFreshView(call: ReadingCall, facts: ClusterFacts): Promise<ClusterFacts> {
     if (!needsFreshView(facts)) return facts
-    const view = await onItsOwn(call, serverLimitMs(call), async (budget) => call.control.insight.freshView?.(budget))
+    const view = await onItsOwn(call, serverLimitMs(call), async (budget) => {
+      const fresh = await call.control.insight.freshView?.(budget)
+      // Kubernetes keeps an expired lock, and only a connection that has watched it for `ttl` knows that it has expired.
+      return fresh?.leader && facts.isOnKubernetes ? call.control.loadView(budget) : fresh
+    })
     return view ? { ...facts, view, storeHeardMsAgo: 0 } : facts
   }
 
