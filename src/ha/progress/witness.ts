@@ -1,7 +1,7 @@
 import { withDistance } from '../../cluster/distance.ts'
 import { leaderMember, memberNamed } from '../../cluster/keys/view.ts'
 import { elapsedMs, later } from '../../cluster/time.ts'
-import { withBudget } from '../../ports/clock.ts'
+import { budgetOf, withBudget } from '../../ports/clock.ts'
 import type { PeerAddress, ProbeAnswer, ProbeQuestion } from '../../ports/peers.ts'
 import { successorsToAsk } from '../leadership/succession.ts'
 import type { Cycle, Ha } from '../world.ts'
@@ -97,7 +97,10 @@ async function reachLeader({ clock, memory, probes, peers }: WitnessScope, signa
 /** A DCS that is out of space still answers reads, but no member can take the lock in it. So the last write of the member key counts too. */
 async function reachDcs({ clock, memory, dcs, peers }: WitnessScope, signal: AbortSignal): Promise<ProbeAnswer> {
   if (memory.store.view === null || memory.report.failedWrites > 0) return 'failed'
-  const read = await withBudget(clock, withDistance(ANSWER_MS, 'dcs', peers), signal, (budget) => dcs.load(budget))
+  // An adapter sends nothing with less than a second left, so it gets the usual deadline, and the signal ends its read sooner.
+  const read = await withBudget(clock, withDistance(ANSWER_MS, 'dcs', peers), signal, (short) =>
+    dcs.load(budgetOf(clock, memory.settings.retryTimeoutMs, short.signal)),
+  )
   return read.kind === 'done' ? 'passed' : 'pending'
 }
 
