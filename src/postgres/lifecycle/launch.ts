@@ -29,6 +29,12 @@ function failureText(fatal: string | null): Reasoned {
     : { text: ENDED_AT_START, reasons: ['cause_in_log'] }
 }
 
+/** The starts of one data directory share this. */
+export interface Relapse {
+  /** A standby has ended soon after it opened, so the report of that stays until a later one has lasted. */
+  isFeared: boolean
+}
+
 export class Launch {
   /** The caller's time limit counts from here. */
   since: Instant
@@ -49,10 +55,10 @@ export class Launch {
   #callback: CallbackName | null
   #isOver = false
   #standbyOpenedAt: Instant = LONG_AGO
-  /** The failure of the previous start, whose report ended when this server opened. */
-  #earlier: Reasoned | null = null
+  readonly #relapse: Relapse
 
-  constructor(parts: LaunchParts, callback: CallbackName | null) {
+  constructor(parts: LaunchParts, callback: CallbackName | null, relapse: Relapse) {
+    this.#relapse = relapse
     this.#parts = parts
     this.#callback = callback
     this.since = parts.clock.now()
@@ -89,19 +95,30 @@ export class Launch {
     this.#isOver = true
     const isOpenStandby = state === 'running' && (server.role === 'replica' || server.role === 'standby_leader')
     if (isOpenStandby) this.#standbyOpenedAt = clock.now()
-    if (isOpenStandby && this.log) void clock.sleep(PROBATION_MS, server.life).then(() => this.log?.close())
+    if (isOpenStandby && (this.log || this.#relapse.isFeared)) void this.#awaitProbation()
     else this.log?.close()
     server.enters(state)
     this.copying = files
       .backupConfiguration()
       .catch((error: unknown) => log.error('The configuration files cannot be backed up', error))
     if (state === 'running') {
-      const earlier = problems.list.find(({ code }) => code === 'cannot_start')
-      this.#earlier = earlier ? { text: earlier.text, reasons: earlier.reasons ?? [] } : null
-      for (const code of ['cannot_start', 'cannot_copy'] as const) problems.report(code, null)
+      if (!isOpenStandby || !this.#relapse.isFeared) this.#forgetFailure()
+      problems.report('cannot_copy', null)
       this.announce()
       sql.opened()
     } else problems.report('cannot_start', failureText(fatal))
+  }
+
+  async #awaitProbation(): Promise<void> {
+    const { server, clock } = this.#parts
+    await clock.sleep(PROBATION_MS, server.life)
+    this.log?.close()
+    if (this.#relapse.isFeared && server.current() === this.#postmaster) this.#forgetFailure()
+  }
+
+  #forgetFailure(): void {
+    this.#relapse.isFeared = false
+    this.#parts.problems.report('cannot_start', null)
   }
 
   /** Called when the postmaster has exited with an error, which it does neither after a stop nor after a kill. */
@@ -109,9 +126,10 @@ export class Launch {
     const { server, problems, clock } = this.#parts
     if (elapsedMs(this.#standbyOpenedAt, clock.now()) > PROBATION_MS || server.state !== 'running') return
     // The failure is reported before the log is read, because the next start may begin at once, and captures its output only after a failure.
-    problems.report('cannot_start', this.#earlier ?? failureText(null))
+    const isReported = (): boolean => problems.list.some(({ code }) => code === 'cannot_start')
+    this.#relapse.isFeared = true
+    if (!isReported()) problems.report('cannot_start', failureText(null))
     const fatal = await this.log?.failure(clock, server.life).catch(() => null)
-    if (fatal && problems.list.some(({ code }) => code === 'cannot_start'))
-      problems.report('cannot_start', failureText(fatal))
+    if (fatal && isReported()) problems.report('cannot_start', failureText(fatal))
   }
 }

@@ -14,7 +14,7 @@ import { adoptedRole, type FoundServer } from '../core/start-role.ts'
 import { planTurn, type Turn } from '../core/turn.ts'
 import { errorText } from '../files.ts'
 import { signalProcess } from '../processes/process-table.ts'
-import { Launch } from './launch.ts'
+import { Launch, type Relapse } from './launch.ts'
 import { awaitLoweredMinima } from './lowered-minima.ts'
 import { endOldReceiver } from './old-receiver.ts'
 import { promoteServer } from './promote.ts'
@@ -41,6 +41,7 @@ export class Lifecycle implements ServerLifecycle {
   readonly #hooks: LifecycleHooks
   /** The latest start of the server. It can outlast the call that requested it. */
   #latest: Launch | null = null
+  readonly #relapse: Relapse = { isFeared: false }
   /** The start, or the start half of a restart, for which a caller waits. */
   #launch: Launch | null = null
 
@@ -105,7 +106,7 @@ export class Lifecycle implements ServerLifecycle {
    */
   #currentLaunch(): Launch {
     if (this.#latest?.isCurrent) return this.#latest
-    const found = new Launch(this.#parts, 'on_start')
+    const found = new Launch(this.#parts, 'on_start', this.#relapse)
     found.runsAs(this.#parts.server.current())
     return this.#track(found)
   }
@@ -200,7 +201,7 @@ export class Lifecycle implements ServerLifecycle {
     callback: CallbackName | null,
     work: (launch: Launch) => Promise<StartOutcome>,
   ): Promise<StartOutcome> {
-    const launch = new Launch(this.#parts, callback)
+    const launch = new Launch(this.#parts, callback, this.#relapse)
     this.#launch = launch
     try {
       return await work(launch)
