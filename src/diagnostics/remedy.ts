@@ -29,7 +29,7 @@ const START_ERRORS: Remedies = [
 
 const CONNECTION_ERRORS: Remedies = [
   [
-    /could not fork new process/,
+    /could not fork new process|spawn \S+ EAGAIN/,
     "The server's host can start no process. Check its limits on tasks (TasksMax, ulimit -u, pids.max) and its free memory.",
   ],
   [

@@ -173,10 +173,12 @@ export function leaderChanges(events: readonly JournalEvent[]): Story[] {
  * leader's agent is often stopped right after a switchover, and then its journal cannot be read.
  */
 function requestIn(
-  before: readonly JournalEvent[],
+  events: readonly JournalEvent[],
   successor: string,
   former: string | null,
 ): { readonly request: Request; readonly askedBy: string | null; readonly from: number } | null {
+  // A request that the leader has given up has caused no change, even if that leader was lost a moment later.
+  const before = events.slice(events.findLastIndex((one) => one.member === former && isGivenUp(one)) + 1)
   const accepted = before.findLast((event) => isStep(event, 'did', 'accept request') && event.member === former)
   // If `matriarchctl recover` ran afterwards, the hosts were lost during the switchover, which therefore did not cause this change.
   if (
@@ -208,6 +210,10 @@ function requestIn(
   return null
 }
 
+function isGivenUp(event: JournalEvent): boolean {
+  return isStep(event, 'did', 'dismiss request') && event.detail.because !== null
+}
+
 function isRecovery(event: JournalEvent): boolean {
   return isStep(event, 'saw', 'failover request') && event.detail.recovery === true
 }
@@ -225,8 +231,7 @@ function isAnotherMatter(event: JournalEvent, leader: string, former: string | n
   if (event.member === leader && (isStoreSilent(event) || isStep(event, 'did', 'demote'))) return true
   if (isStep(event, 'did', 'stop PostgreSQL for shutdown')) return event.member !== former || !isRelease(event)
   if (isStep(event, 'did', 'restart') || isStep(event, 'did', 'accept request')) return true
-  if (isStep(event, 'decided', 'refuse request')) return true
-  if (isStep(event, 'did', 'dismiss request')) return event.detail.because !== null
+  if (isStep(event, 'decided', 'refuse request') || isGivenUp(event)) return true
   if (isStep(event, 'saw', 'PostgreSQL is not running'))
     return event.member === leader && event.detail.holdsLock === true
   const isOfAgent = isStep(event, 'did', 'start agent') || isStep(event, 'saw', 'lease guard struck')

@@ -374,6 +374,16 @@ test("a switchover is recognized from the new leader's journal, which has the re
   assert.doesNotMatch(text, /did not renew|Up to/)
 })
 
+test('a change of leader after the leader has given up a switchover is a failover', () => {
+  const accepted = step(59_000, 'did', 'accept request', { action: 'switchover', candidate: 'n2' })
+  const dismissed = step(59_500, 'did', 'dismiss request', { because: 'the candidate may lack commits' })
+  const kindAfter = (...steps: TimedEntry[]): unknown =>
+    told({ member: 'n1', records: [cycle(59_600, 'demoting-for-request', 'demoting', ...steps)] }, N2).find(
+      ({ leaders }) => leaders,
+    )?.kind
+  assert.deepEqual([kindAfter(accepted), kindAfter(accepted, dismissed)], ['switchover', 'failover'])
+})
+
 test('the promotion after matriarchctl recover is called a disaster recovery, and a manual failover is not', () => {
   const after = (request: TimedEntry['detail']): string => {
     const steps = [

@@ -64,6 +64,11 @@ test('the advice for a failed login fits its error, and an unknown error gets on
     }
 })
 
+test('a start that fails for lack of processes names the limits on tasks', () => {
+  const text = 'PostgreSQL cannot be started: spawn /usr/bin/postgres EAGAIN'
+  assert.match(firstWith(replica({ ...STOPPED, ...reports('cannot_start', text) })).todo, /limits on tasks/)
+})
+
 test('the command for the log names the file of the logging collector', () => {
   const own = { server_log: '/data/log/a b.log' }
   const fatal = reports('cannot_start', 'PostgreSQL does not start: FATAL: something new')

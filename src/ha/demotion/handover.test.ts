@@ -69,6 +69,12 @@ test("if the old primary's WAL cannot be read in a switchover, the lock is relea
   assert.deepEqual(steps(await asked(SWITCHOVER, ALL, ending('shutting down'))), ['failover', 'start as primary'])
 })
 
+test('a switchover that is given up after the stop says that a failover may follow, and one that is refused before does not', async () => {
+  const warns = async (candidateAt: number): Promise<boolean> =>
+    (await asked(SWITCHOVER, candidateAt)).said('a failover may follow')
+  assert.deepEqual([await warns(1000), await warns(900)], [true, false])
+})
+
 test('a manual failover waits neither for a lagging candidate nor for a required router', async () => {
   const s = await asked({ member: 'b' }, 900, (scene) => scene.config({ routing: { required: ['gone'] } }))
   assert.deepEqual(steps(s), ['stop fast', 'release'])

@@ -35,10 +35,10 @@ export async function objectionBeforeStop(c: SuccessorSearch, flushed: Lsn): Pro
 
 /** Why the stopped primary keeps the lock; `null`: a successor has every acknowledged commit. */
 export async function objectionAfterStop(c: SuccessorSearch, end: ShutdownPositions | null): Promise<string | null> {
-  // The shutdown was not clean, as when `primary_stop_timeout` has killed the server. In synchronous mode the candidate still has every
-  // acknowledged commit.
+  // The shutdown was not clean, as when `primary_stop_timeout` has killed the server, or pg_controldata could not run. In synchronous mode the
+  // candidate still has every acknowledged commit.
   if (end === null)
-    return isSyncActive(c) ? null : 'PostgreSQL did not shut down cleanly, so the candidate may lack commits'
+    return isSyncActive(c) ? null : 'no clean shutdown of PostgreSQL was confirmed, so the candidate may lack commits'
   const lacking = await awaitSuccessor(c, past(end.checkpoint), IN_TRANSIT_MS)
   return (
     lacking &&
@@ -59,7 +59,7 @@ export function successorHasCheckpoint(c: SuccessorSearch, checkpoint: Lsn): Pro
 /** A member whose WAL ends at the start of a record does not have that record. */
 const past = (record: Lsn): Lsn => lsn(record + 1)
 
-/** Where the WAL of a stopped primary ends; `null`: it was not shut down cleanly. If pg_waldump fails, the control file is used. */
+/** Where the WAL of a stopped primary ends; `null`: nothing shows a clean shutdown. If pg_waldump fails, the control file is used. */
 export async function endOfShutdown(
   { dataDirectory }: Pick<Cycle, 'dataDirectory'>,
   signal: AbortSignal,

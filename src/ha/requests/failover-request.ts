@@ -135,7 +135,7 @@ async function resume(
   c: Refuser & Pick<Cycle, 'settings' | 'postgres' | 'dataDirectory' | 'fence' | 'lifecycle'>,
   because: string,
 ): Promise<void> {
-  await stayLeader(c, because)
+  await stayLeader(c, `${because}. PostgreSQL was stopped, and a failover may follow if it does not start again`)
   if (c.postgres.hasKilledProcesses || !(await comesUpAsPrimary(c))) return
   const permission = await permissionToLaunch(c)
   if (!permission || !isLeader(c) || c.signal.aborted) return
