@@ -1,7 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { ManualClock } from '../../../test/support/manual-clock.ts'
-import { divide, leastTryMs, timeLeftMs } from '../../http/budget.ts'
 import type { Dcs } from '../../ports/dcs.ts'
 import { Scene } from '../testing/scene.ts'
 import { Witness } from './witness.ts'
@@ -13,7 +12,8 @@ test('a witness reaches a DCS that it has to ask, such as Consul at rest, and wa
   const answer = async (takesMs: number): Promise<unknown> => {
     const clock = new ManualClock()
     const load: Dcs['load'] = async (budget) => {
-      const isSent = divide(timeLeftMs(clock, budget), 1, leastTryMs(10_000)) !== null
+      // Like the adapters, this sends nothing with less than a second left.
+      const isSent = budget.deadline - clock.now() >= 1000
       await clock.sleep(takesMs, budget.signal)
       return isSent && !budget.signal.aborted ? { kind: 'done', value: view } : { kind: 'unknown', reason: 'no time' }
     }
