@@ -38,11 +38,12 @@ import { statusOf } from '../follow.ts'
 import { callMember, isAnswer, QUICK_MS, reportFailure } from '../members/calls.ts'
 import { poll } from '../poll.ts'
 import {
-  awaitCommits,
+  awaitRestoredCommits,
   SUSPEND_OPTION,
   settleStrictMode,
   strictModeText,
   suspendStrictMode,
+  warnWithoutStandby,
 } from '../recovery/ending.ts'
 import { setPasswords, withPrivatePlace } from '../recovery/passwords.ts'
 import { awaitReplicas, copyOlderReplicas } from '../recovery/replicas.ts'
@@ -77,6 +78,7 @@ export default defineCommand({
     if (left) return finish(session, cluster, left, { state: 'restored, as the interrupted run was asked', suspends })
     const group = await readGroup(session, cluster)
     const leader = localLeader(session, cluster, group)
+    if (!suspends) warnWithoutStandby(session, group)
     const origin = await findOrigin(session, cluster, group, { ...given, tool: null, stanza: null })
     await replaceData(session, cluster, leader, { origin, asked, force, suspends })
     await finish(session, cluster, leader, { state: untilText(origin.until), suspends })
@@ -231,12 +233,17 @@ async function finish(
   await settleStrictMode(session, cluster, { group: target.group.number, suspends })
   const began = session.clock.now()
   const areBack = await awaitReplicas(session, await readGroup(session, cluster), copied)
-  await awaitCommits(session, cluster, target.group.number, elapsedMs(began, session.clock.now()))
-  if (areBack) await removeNote(own.dataDir)
-  const done = `${cluster} is ${state}`
-  session.terminal.write(
-    areBack ? `Success: ${done}\n` : `${done}, but not every replica follows yet: see matriarchctl status\n`,
+  const commits = await awaitRestoredCommits(
+    session,
+    cluster,
+    target.group.number,
+    elapsedMs(began, session.clock.now()),
   )
+  // While the note stays, a repeated command continues this restore instead of beginning another.
+  if (areBack && commits) await removeNote(own.dataDir)
+  const rest = commits ? 'not every replica follows yet' : 'commits wait for a synchronous standby'
+  const done = `${cluster} is ${state}`
+  session.terminal.write(areBack && commits ? `Success: ${done}\n` : `${done}, but ${rest}: see matriarchctl status\n`)
 }
 
 async function resume(session: Session, cluster: string): Promise<void> {

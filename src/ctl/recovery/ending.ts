@@ -14,6 +14,7 @@ import { withProgress } from '../term/progress.ts'
 import { isStrict } from './verdict.ts'
 
 const SUSPEND_FLAG = '--suspend-strict-mode'
+const NO_STANDBY = 'no synchronous standby streams'
 const COMMITS_LIMIT_MS = 120_000
 /** A standby may first need a copy of the whole database. */
 const STANDBY_LIMIT_MS = 86_400_000
@@ -43,6 +44,14 @@ function hasFutureStandby(members: readonly Member[], leader: string | null): bo
       !isNostream(data.tags) &&
       !data.problems.some(({ code }) => code === 'way_back'),
   )
+}
+
+/** Warns that the cluster will take no commits with new data on its leader, because no member can confirm them. */
+export function warnWithoutStandby({ log }: Session, { view, settings }: Group): void {
+  if (isStrict(settings) && !hasFutureStandby(view.members, lockOwner(view)))
+    log.warning(
+      `No member can become a synchronous standby, so after the restore commits wait until one joins (synchronous_mode_strict). Start a replica, or use ${SUSPEND_FLAG}`,
+    )
 }
 
 /**
@@ -82,7 +91,7 @@ export async function settleStrictMode(
   }
   const wait = expectsStandby(group)
     ? `This command waits for that for up to ${STANDBY_LIMIT_MS / 3_600_000} hours`
-    : `No member can become one now, so this command fails after ${COMMITS_LIMIT_MS / 1000} s unless one joins`
+    : `No member can become one now, so this command waits only ${COMMITS_LIMIT_MS / 1000} s for one to join`
   terminal.write(
     `Commits wait until a synchronous standby streams (synchronous_mode_strict). ${wait}.\n` +
       `To accept commits with one copy instead, press Ctrl-C, and repeat the command with ${SUSPEND_FLAG}\n`,
@@ -101,38 +110,70 @@ function expectsStandby(group: Group): boolean {
 
 /**
  * Waits until the cluster takes commits.
- * @param waitedMs how long the command has waited for the replicas already
- * @throws {CtlError} if the cluster takes none in time
+ * @throws {CtlError} if it takes none in time
  */
-export async function awaitCommits(
+export async function awaitCommits(session: Session, cluster: string, group: number | null): Promise<void> {
+  const obstacle = await lastObstacle(session, cluster, group, 0)
+  if (obstacle !== null) throw noCommits(cluster, obstacle)
+}
+
+/**
+ * Waits until a restored cluster takes commits. If only strict mode still holds them back, the restore itself has succeeded. That is a warning,
+ * which changes the exit code only with `--strict`.
+ * @param waitedMs how long the command has waited for the replicas already
+ * @returns whether the cluster takes commits
+ * @throws {CtlError} if it takes none for another reason
+ */
+export async function awaitRestoredCommits(
   session: Session,
   cluster: string,
   group: number | null,
-  waitedMs = 0,
-): Promise<void> {
+  waitedMs: number,
+): Promise<boolean> {
+  const obstacle = await lastObstacle(session, cluster, group, waitedMs)
+  if (obstacle === null) return true
+  if (obstacle !== NO_STANDBY) throw noCommits(cluster, obstacle)
+  session.log.warning(
+    `${cluster} takes no commits: ${NO_STANDBY}. Start a replica, or repeat this command with ${SUSPEND_FLAG}`,
+  )
+  session.noteFailure()
+  return false
+}
+
+function noCommits(cluster: string, obstacle: string): CtlError {
+  return new CtlError(`${cluster} takes no commits: ${obstacle}. See matriarchctl status`)
+}
+
+/** @returns why the cluster still takes no commits when the wait ends, or `null` as soon as it takes them */
+async function lastObstacle(
+  session: Session,
+  cluster: string,
+  group: number | null,
+  waitedMs: number,
+): Promise<string | null> {
   const limitMs = Math.max(0, STANDBY_LIMIT_MS - waitedMs)
   const read = async (): Promise<Group> => (await readSnapshot(session, cluster, group)).groups[0]
   await withProgress(session, 'Waiting for a synchronous standby', limitMs, () =>
     poll(session, { everyMs: STANDBY_POLL_MS, limitMs }, async () => !expectsStandby(await read())),
   )
   let obstacle: string | null = null
-  const isOpen = await withProgress(session, 'Waiting until the cluster takes commits', COMMITS_LIMIT_MS, () =>
+  await withProgress(session, 'Waiting until the cluster takes commits', COMMITS_LIMIT_MS, () =>
     poll(session, { everyMs: POLL_MS, limitMs: COMMITS_LIMIT_MS }, async () => {
       obstacle = await commitObstacle(session, await read())
       return obstacle === null
     }),
   )
-  if (!isOpen) throw new CtlError(`${cluster} takes no commits: ${obstacle}. See matriarchctl status`)
+  return obstacle
 }
 
 async function commitObstacle(session: Session, group: Group): Promise<string | null> {
   const member = leaderMember(group.view)
   if (!member) return 'it has no leader'
-  // This is checked first, because the leader's health check still succeeds for a while when commits wait for a standby.
-  if (lacksStandby(group))
-    return `no synchronous standby streams. Start a replica, or repeat this command with ${SUSPEND_FLAG}`
-  const call = { method: 'GET', endpoint: 'primary?writable=true', body: null, limitMs: QUICK_MS } as const
+  // When commits wait for a standby, the check for writes succeeds at first and fails later. So the leader is then asked only whether it runs.
+  const isAlone = lacksStandby(group)
+  const endpoint = isAlone ? 'primary' : 'primary?writable=true'
+  const call = { method: 'GET', endpoint, body: null, limitMs: QUICK_MS } as const
   const answer = await callMember(session, { name: member.name, member }, call)
-  if (isAnswer(answer, 200)) return null
+  if (isAnswer(answer, 200)) return isAlone ? NO_STANDBY : null
   return answer.kind === 'answered' ? `${member.name} is not writable` : answer.reason
 }

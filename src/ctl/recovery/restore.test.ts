@@ -235,12 +235,14 @@ test('in strict mode restore waits for a standby that takes long to stream, and 
   assert.match(out, /Commits wait .* up to 24 hours.\n.*Ctrl-C, and repeat the command with --suspend-strict-mode/)
 })
 
-test('without a replica restore fails in strict mode, and a repeated run suspends strict mode only with --suspend-strict-mode', async (t) => {
+test('without a replica restore ends with a warning in strict mode, or with 3 under --strict, and a repeated run suspends strict mode only with --suspend-strict-mode', async (t) => {
   const { world, dataDir } = withoutReplicas(t, ALONE)
   const { code, out, err } = await world.run(...RESTORE)
-  assert.deepEqual([code, world.written, existsSync(noteFile(dataDir))], [1, [], true])
-  assert.match(out, /fails after 120 s/)
+  assert.deepEqual([code, world.written, existsSync(noteFile(dataDir))], [0, [], true])
+  assert.match(out, /waits only 120 s.*, but commits wait for a synchronous standby/s)
+  assert.doesNotMatch(out, /Success/)
   assert.match(err, /takes no commits: no synchronous standby streams.*--suspend-strict-mode/)
+  assert.equal((await world.run('--strict', ...RESTORE)).code, 3)
   const suspended = { ...STRICT, strict_mode_suspended: true }
   world.onWrite = () => world.clusters.set('orders', { ...world.clusters.get('orders'), config: suspended })
   assert.equal((await world.run(...RESTORE, '--suspend-strict-mode')).code, 0)
@@ -248,6 +250,30 @@ test('without a replica restore fails in strict mode, and a repeated run suspend
     { cluster: 'orders', key: 'sync', value: null },
     { cluster: 'orders', key: 'config', value: suspended },
   ])
+})
+
+test('without a replica restore still fails in strict mode if the leader does not run', async (t) => {
+  const { world } = withoutReplicas(t, ALONE)
+  const { answer } = world
+  world.answer = (sent) => (sent.url.includes('/primary') ? answered(503, '') : answer(sent))
+  const { code, err } = await world.run(...RESTORE)
+  assert.equal(code, 1)
+  assert.match(err, /takes no commits: db1 is not writable/)
+})
+
+test('before restore looks for a backup, it warns if strict mode would then hold commits for lack of a standby', async (t) => {
+  const nosync = (host: string): JsonObject => memberKey(host, { tags: { nosync: true } })
+  const unfit = { 'members/db2': nosync('10.20.0.12'), 'members/db3': nosync('10.20.0.13') }
+  const warns = async (keys: Keys, ...flags: string[]): Promise<boolean> => {
+    const { world } = onLeader(t, keys)
+    const { err } = await world.run(...RESTORE, ...flags)
+    assert.deepEqual([world.sent, world.written], [[], []])
+    return /No member can become a synchronous standby.*--suspend-strict-mode/.test(err)
+  }
+  assert.equal(await warns({ ...ALONE, ...unfit }), true)
+  assert.equal(await warns({ ...ALONE, ...unfit }, '--suspend-strict-mode'), false)
+  assert.equal(await warns(ALONE), false)
+  assert.equal(await warns(unfit), false)
 })
 
 test('a rerun of restore with --suspend-strict-mode leaves strict mode on if there is a synchronous standby by then', async (t) => {
