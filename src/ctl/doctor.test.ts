@@ -217,9 +217,21 @@ test('a backup repository that cannot be read gives the finding archive_access, 
     return [...new Set((await examined({ ofDb1: both, ofDb2: both })).findings.map(({ code }) => code))]
   }
   assert.deepEqual(await codes({}), ['no_backup'])
-  assert.deepEqual(await codes({ lacks_stanza: true }), ['archive_access'])
+  assert.deepEqual(await codes({ lacks_stanza: true }), ['no_backup'])
   assert.deepEqual(await codes({ problem: 'denied' }), ['archive_access'])
-  assert.deepEqual(await codes({}, [{ code: 'archive_fails', text: 'x' }]), ['archive_fails', 'archive_access'])
+  assert.deepEqual(await codes({}, [{ code: 'archive_fails', text: 'x' }]), ['archive_fails', 'no_backup'])
+})
+
+test('the finding about a repository without a stanza is ignored by its code in release 5.3 and by that in 5.4', async () => {
+  const exitCode = async (repository: JsonObject, ignored: string): Promise<number> => {
+    const both = checkup({ repository: { backups: 0, ...repository } })
+    return (await examined({ ofDb1: both, ofDb2: both, flags: ['--ignore', ignored] })).code
+  }
+  assert.equal(await exitCode({ lacks_stanza: true }, 'no_backup'), 0)
+  assert.equal(await exitCode({ lacks_stanza: true }, 'archive_access'), 0)
+  assert.equal(await exitCode({ lacks_stanza: true }, 'less_memory'), 2)
+  assert.equal(await exitCode({}, 'archive_access'), 2)
+  assert.equal(await exitCode({ problem: 'denied' }, 'no_backup'), 2)
 })
 
 test('a promoted site without backups gets one finding about that, although both status and the members report it', async () => {

@@ -38,7 +38,9 @@ export default defineCommand({
       groupOrConfigured(session, options.group),
       expected,
     )
-    const findings = all.filter(({ code }) => members.length === 0 || !ignored.includes(code))
+    const isIgnored = ({ code, formerCode = code }: Finding): boolean =>
+      ignored.includes(code) || ignored.includes(formerCode)
+    const findings = all.filter((one) => members.length === 0 || !isIgnored(one))
     session.exitWith(EXIT[findings[0]?.severity ?? 'note'])
     session.terminal.write(
       options.json

@@ -15,7 +15,10 @@ const SEVERITIES = ['error', 'unknown', 'warning', 'note'] as const
 export type Finding = Omit<
   Problem<string, (typeof SEVERITIES)[number]>,
   'reason' | 'command' | 'ways' | 'consequences' | 'causedBy'
->
+> & {
+  /** The code that a release has given to this finding. `--ignore` accepts it too. */
+  readonly formerCode?: string
+}
 
 export interface DoctorFacts {
   readonly state: Pick<ClusterState, 'problems' | 'settings' | 'verdict'> & {
@@ -151,7 +154,8 @@ function emptyRepository(members: readonly Examined[]): Found {
     members.some(({ problems }) => problems.some(({ code }) => code === 'archive_fails'))
   return isInDoubt
     ? {
-        code: 'archive_access',
+        code: 'no_backup',
+        formerCode: 'archive_access',
         severity: 'error',
         text: 'the backup repository is out of reach or not set up, so it is unknown whether it has backups',
         todo: 'Check that it is mounted, and that its path or bucket is right. For a new one, matriarchctl backups shows how far the first backup is.',
