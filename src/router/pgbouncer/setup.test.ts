@@ -1,25 +1,28 @@
 import assert from 'node:assert/strict'
-import { mkdtempSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs'
+import { chmodSync, mkdtempSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { after, test } from 'node:test'
-import { setUpPooler } from './setup.ts'
+import { type ServiceUser, setUpPooler } from './setup.ts'
 
 const parent = mkdtempSync(join(tmpdir(), 'matriarch-pooler-setup-'))
 after(() => rmSync(parent, { recursive: true }))
 
-function pooler(ini: string) {
+function pooler(ini: string, user: ServiceUser | null = null, socketDir = parent) {
   const folder = mkdtempSync(join(parent, 'etc-'))
   const [main, include] = [join(folder, 'pgbouncer.ini'), join(folder, 'matriarch/orders.ini')]
   writeFileSync(main, ini)
   const setUp = (host = '192.0.2.11') =>
-    setUpPooler({
-      main,
-      text: `%include ${include}\n`,
-      pooler: { include, databases: { '*': null }, readers: {} },
-      primary: { host, port: 5432 },
-      owner: statSync(folder),
-    })
+    setUpPooler(
+      {
+        main,
+        text: `%include ${include}\n`,
+        pooler: { socket: join(socketDir, '.s.PGSQL.6432'), include, databases: { '*': null }, readers: {} },
+        primary: { host, port: 5432 },
+        owner: statSync(folder),
+      },
+      async () => user,
+    )
   return { folder, main, include, setUp }
 }
 
@@ -43,3 +46,34 @@ for (const [ini, reason] of [
     await assert.rejects(setUp(), reason)
     assert.deepEqual([readdirSync(folder), readFileSync(main, 'utf8')], [['pgbouncer.ini'], ini])
   })
+
+const { uid, gid } = statSync(parent)
+const OWNER = { name: 'pgbouncer', uid, gids: [gid], runtimeDirectories: [] }
+
+function socketDirectory(mode: number): string {
+  const directory = mkdtempSync(join(parent, 'run-'))
+  chmodSync(directory, mode)
+  return directory
+}
+
+test("setup writes nothing if PgBouncer's service could not create its socket, or runs as another user than the router", async () => {
+  const other = { ...OWNER, uid: uid + 1 }
+  for (const [user, directory, reason] of [
+    [other, socketDirectory(0o755), /runs as pgbouncer\. Give the router's .* It cannot write in .*pgbouncer\.sockets/],
+    [other, socketDirectory(0o775), /run the router as that user\. See/],
+    [OWNER, socketDirectory(0o577), /runs as pgbouncer\. It cannot write in /],
+    [OWNER, join(parent, 'absent'), /It cannot write in .*absent/],
+  ] as const) {
+    const { folder, setUp } = pooler('[databases]\n', user, directory)
+    await assert.rejects(setUp(), reason)
+    assert.deepEqual(readdirSync(folder), ['pgbouncer.ini'])
+  }
+})
+
+test("setup accepts a socket directory that PgBouncer's user owns, or that systemd creates for it", async () => {
+  for (const directory of [socketDirectory(0o700), '/var/run/own-pooler'])
+    assert.equal(
+      (await pooler('[databases]\n', { ...OWNER, runtimeDirectories: ['own-pooler'] }, directory).setUp()).length,
+      3,
+    )
+})

@@ -1,6 +1,8 @@
+import { execFile } from 'node:child_process'
 import { existsSync } from 'node:fs'
 import { chown, mkdir, readFile, stat } from 'node:fs/promises'
 import { dirname } from 'node:path'
+import { promisify } from 'node:util'
 import { putFile } from '../../files/put-file.ts'
 import type { Target } from '../core/route.ts'
 import { includeText } from './include-file.ts'
@@ -13,7 +15,7 @@ export interface SetupRequest {
   /** The path of `pgbouncer.ini`. */
   readonly main: string
   readonly text: string
-  readonly pooler: Omit<PoolerConfig, 'socket'>
+  readonly pooler: PoolerConfig
   readonly primary: Pick<Target, 'host' | 'port'>
   /** The user of the router and PgBouncer. */
   readonly owner: { readonly uid: number; readonly gid: number }
@@ -22,9 +24,12 @@ export interface SetupRequest {
 /**
  * Configures a PgBouncer that serves no database yet. It cannot start without the included file, so that is written first.
  * @returns the files that were written
- * @throws before anything is written, if `pgbouncer.ini` is in use
+ * @throws before anything is written, if `pgbouncer.ini` is in use, or if PgBouncer could not start with the new one
  */
-export async function setUpPooler({ main, text, pooler, primary, owner }: SetupRequest): Promise<readonly string[]> {
+export async function setUpPooler(
+  { main, text, pooler, primary, owner }: SetupRequest,
+  userOf = serviceUser,
+): Promise<readonly string[]> {
   const { include } = pooler
   if (!existsSync(main)) throw new Error(`${main} does not exist: install PgBouncer`)
   const before = await readFile(main)
@@ -33,6 +38,9 @@ export async function setUpPooler({ main, text, pooler, primary, owner }: SetupR
     const why = found ? `has the database ${found.databases[0]?.name}` : 'includes a file that cannot be read'
     throw new Error(`${main} ${why}, and is not replaced. Edit it as "matriarch router print pgbouncer" shows`)
   }
+  const user = found.includesOurs ? null : await userOf(main)
+  const obstacle = user && (await whyCannotStart(user, owner.uid, dirname(pooler.socket)))
+  if (obstacle) throw new Error(`nothing was changed: PgBouncer runs as ${user.name}. ${obstacle} See docs/routing.md`)
   const written: string[] = []
   if (!existsSync(include)) {
     const isNew = (await mkdir(dirname(include), { recursive: true })) !== undefined
@@ -46,4 +54,47 @@ export async function setUpPooler({ main, text, pooler, primary, owner }: SetupR
   await putFile(kept, before, mode & 0o777, { uid, gid })
   await putFile(main, text, mode & 0o777, { uid, gid })
   return [...written, kept, main]
+}
+
+export interface ServiceUser {
+  readonly name: string
+  readonly uid: number
+  readonly gids: readonly number[]
+  /** The directories below `/run` that systemd creates for this user when the service starts. */
+  readonly runtimeDirectories: readonly string[]
+}
+
+const ASK_MS = 10_000
+
+/**
+ * Asks systemd as whom the packaged PgBouncer runs: Debian's package chooses `postgres`, and Red Hat's `pgbouncer`.
+ * @returns `null` if that is unknown, as without systemd or for another `pgbouncer.ini`
+ */
+async function serviceUser(main: string): Promise<ServiceUser | null> {
+  if (main !== PGBOUNCER_INI) return null
+  const words = async (program: string, ...args: readonly string[]): Promise<readonly string[]> => {
+    const answer = await promisify(execFile)(program, args, { timeout: ASK_MS }).catch(() => null)
+    return answer?.stdout.match(/\S+/g) ?? []
+  }
+  const property = (key: string): Promise<readonly string[]> =>
+    words('systemctl', 'show', '--value', '-p', key, 'pgbouncer')
+  const [name] = await property('User')
+  const [uid] = name === undefined ? [] : await words('id', '-u', '--', name)
+  if (name === undefined || uid === undefined) return null
+  const gids = (await words('id', '-G', '--', name)).map(Number)
+  return { name, uid: Number(uid), gids, runtimeDirectories: await property('RuntimeDirectory') }
+}
+
+/** PgBouncer has to read the included file, which only the router's user and group may, and to create its socket and PID file in `directory`. */
+async function whyCannotStart(user: ServiceUser, ownerUid: number, directory: string): Promise<string | null> {
+  const found = await stat(directory).catch(() => null)
+  const rights = found && found.mode >> (found.uid === user.uid ? 6 : user.gids.includes(found.gid) ? 3 : 0)
+  const isCreated = user.runtimeDirectories.includes(directory.replace(/^(\/var)?\/run\//, ''))
+  const reasons = [
+    user.uid !== ownerUid && "Give the router's configuration file to that user, and run the router as that user.",
+    !isCreated &&
+      ((rights ?? 0) & 0o3) !== 0o3 &&
+      `It cannot write in ${directory}, so name another directory in pgbouncer.sockets, such as /run/pgbouncer.`,
+  ]
+  return reasons.filter(Boolean).join(' ') || null
 }
