@@ -785,7 +785,7 @@ async function afterChange(t: TestContext, change: JsonObject, answers: Readonly
   const { objects } = members(t, dynamicConfiguration(site(TLS).manifest(), settings))
   reports(t, WRITABLE)
   const set = statefulSet(site(TLS).manifest(), settings, { replicas: 2, firstConfiguration: '' })
-  const all = { ...objects, 'statefulsets/shop': set, 'secrets/shop.agents': AGENTS }
+  const all = { ...objects, 'statefulsets/shop': set, 'secrets/shop.agents': AGENTS, 'secrets/synced': null }
   const { deps, call, writesOfLook } = site({ ...TLS, ...change }, all)
   const refusing = async (request: Request) => {
     const message = answers[`${request.method} ${request.path.split('/a/')[1]}`]
@@ -818,6 +818,19 @@ test('if the operator lacks the permission for a dry run of the new pod, the con
   )
   assert.match(writes, /^statefulsets.*"image":"next"/m)
   assert.match(conditionIn(writes, 'ChangeChecked') ?? '', /^Unknown: .*admission and quotas: User/)
+  assert.match(writes, /^events .*"Warning","reason":"CheckSkipped".*admission and quotas: User/m)
+})
+
+test('a missing Secret holds a change back, unless the pods mount a volume of the Secrets Store CSI driver', async (t) => {
+  const withDriver = (driver: string): Promise<string> =>
+    afterChange(t, {
+      envFrom: [{ secretRef: { name: 'synced' } }],
+      additionalVolumes: [{ name: 'vault', mountPath: '/vault', volumeSource: { csi: { driver } } }],
+    })
+  assert.doesNotMatch(await withDriver('other.example'), /^statefulsets/m)
+  const writes = await withDriver('secrets-store.csi.k8s.io')
+  assert.match(writes, /^statefulsets.*"synced"/m)
+  assert.match(writes, /^events .*"CheckSkipped".*Secret ..synced.. not found/m)
 })
 
 test('a switchover request that ends in an error causes a warning only if the leader has not changed', async (t) => {

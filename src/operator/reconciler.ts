@@ -233,10 +233,9 @@ async function keepFoundation(
   const { status } = report
   const image = chooseImage({ manifest, settings, set: found.value, status, nowMs: scope.clock.wallMs() }, turns)
   const ofData = withVersionOfData(connections.value.manifest, store, textAt(status, 'majorVersion'))
-  const set = await keepStatefulSet(withImage({ ...scope, manifest: ofData }, image), found.value, pods.items, {
-    size,
-    passwordChanges: applied?.memberChanges ?? 0,
-  })
+  const counts = { size, passwordChanges: applied?.memberChanges ?? 0 }
+  const ofSet = withImage({ ...scope, manifest: ofData }, image)
+  const set = await keepStatefulSet(ofSet, found.value, pods.items, counts, report)
   if (set.kind !== 'done') return set
   return done({
     store,

@@ -82,6 +82,14 @@ export function newPasswordEvent(user: string, secret: string): ClusterEvent {
   }
 }
 
+export function skippedChecksEvent(what: string): ClusterEvent {
+  return {
+    type: 'Warning',
+    reason: 'CheckSkipped',
+    message: `the change of the pods goes ahead without these checks: ${what}`,
+  }
+}
+
 export function lostPoolerEvent(pod: string, node: string): ClusterEvent {
   const message = `node ${node} does not answer, so its pooler pod ${pod} is deleted and new clients go to the other poolers`
   return { type: 'Warning', reason: 'PoolerLost', message }

@@ -2,6 +2,7 @@ import { createHash } from 'node:crypto'
 import { type JsonObject, parseJson } from '../../cluster/text/json.ts'
 import { type Reference, troubleOf } from '../api.ts'
 import { DEFAULT_IMAGE } from '../core/default-image.ts'
+import { skippedChecksEvent } from '../core/events.ts'
 import { isObserved, listAt, mapAt, textAt, valueAt } from '../core/fields.ts'
 import { DATA_MOUNT } from '../core/manifest/manifest.ts'
 import { podCount } from '../core/names.ts'
@@ -18,6 +19,7 @@ import { containersOf } from '../core/successor/quota.ts'
 import { helpStalledSet, readClaims } from '../storage/claims.ts'
 import { foreign, isOwn } from './objects.ts'
 import type { ReconcileScope } from './reconcile-scope.ts'
+import type { Report } from './report.ts'
 import {
   checkAdmission,
   checkClaim,
@@ -74,6 +76,7 @@ export async function keepStatefulSet(
   before: JsonObject | null,
   pods: readonly JsonObject[],
   { size, passwordChanges }: { readonly size: number; readonly passwordChanges: number },
+  report: Pick<Report, 'note'>,
 ): Promise<Outcome<StatefulSetState> | Wait> {
   const { api, log, settings, budget } = scope
   const claims = await readClaims(scope)
@@ -115,6 +118,9 @@ export async function keepStatefulSet(
     ...(unchecked === '' ? {} : { [UNCHECKED]: unchecked }),
   }
   const wanted = withInheritance({ ...bare, metadata: { ...mapAt(bare, 'metadata'), annotations } }, manifest, settings)
+  const warnOfSkippedChecks = async (): Promise<void> => {
+    if (isChange && unchecked !== '') await report.note(skippedChecksEvent(unchecked), budget)
+  }
   const applied = await api.apply(wanted, budget)
   if (applied.kind === 'refused' && applied.status === UNPROCESSABLE && before) {
     // Either an immutable field has changed, or the template is invalid, as with a misspelt pod field. A dry run tells which, and for an invalid one
@@ -122,10 +128,12 @@ export async function keepStatefulSet(
     const rehearsal = await api.rehearse(wanted, budget)
     if (rehearsal.kind !== 'done') return failed(troubleOf(reference, rehearsal))
     log.info(`StatefulSet ${manifest.name} is recreated, its pods stay: ${applied.reason}`)
+    await warnOfSkippedChecks()
     const deleted = await api.delete(reference, budget, { orphan: true })
     return 'reason' in deleted ? failed(troubleOf(reference, deleted)) : done({ replicas, revision: null })
   }
   if (applied.kind !== 'done') return failed(troubleOf(reference, applied))
+  await warnOfSkippedChecks()
   await endTrials(scope)
   const { object } = applied
   const stalled = isObserved(object) ? await helpStalledSet(scope, object, pods) : null

@@ -8,7 +8,7 @@ import { API_VERSION } from '../core/manifest/manifest.ts'
 import { labelsOf } from '../core/names.ts'
 import { REFUSAL_MS, type RolloutStep, type Wait } from '../core/steps/rollout.ts'
 import { exceedsQuota, isAboutQuota } from '../core/successor/quota.ts'
-import { needsOf, whyUnmet } from '../core/successor/references.ts'
+import { mayComeWithPod, needsOf, whyUnmet } from '../core/successor/references.ts'
 import {
   judgeTrials,
   type Place,
@@ -81,12 +81,17 @@ export async function checkClaim({ api, manifest, budget }: Scope, template: Jso
 }
 
 export async function checkReferences({ api, manifest, budget }: Scope, set: JsonObject): Promise<Finding> {
-  const findings = needsOf(mapAt(set, 'spec', 'template')).map(async (need): Promise<Finding> => {
+  const template = mapAt(set, 'spec', 'template')
+  const findings = needsOf(template).map(async (need): Promise<Finding> => {
     const reference = { apiVersion: 'v1', kind: need.kind, namespace: manifest.namespace, name: need.name }
     const outcome = await api.get(reference, budget)
     if ('reason' in outcome) return (outcome.kind === 'refused' ? unchecked : found)(troubleOf(reference, outcome))
-    const unmet = whyUnmet(need, outcome.kind === 'done' ? outcome.object : null)
-    return found(unmet && `${NOT_STARTED}: ${unmet}`)
+    const object = outcome.kind === 'done' ? outcome.object : null
+    const unmet = whyUnmet(need, object)
+    if (unmet === null) return NOTHING_FOUND
+    return mayComeWithPod(template, need, object)
+      ? unchecked(`${unmet}, but the Secrets Store CSI driver may provide it`)
+      : found(`${NOT_STARTED}: ${unmet}`)
   })
   return combined(await Promise.all(findings))
 }
@@ -143,7 +148,7 @@ export async function keepTrials(scope: Scope, template: JsonObject | null): Pro
   return trials
 }
 
-const PLACES = ['here', 'elsewhere'] as const
+const PLACES = ['here', 'anywhere', 'elsewhere'] as const
 
 /** Deletes the trial pods of a change that has been applied or reverted. A failure is tried again by the next reconcile. */
 export async function endTrials(scope: Scope): Promise<void> {
@@ -205,7 +210,10 @@ async function startTrial(scope: Scope, place: Place, plan: TrialPlan): Promise<
     name: reference.name,
     labels: { ...Object.fromEntries(kept), [TRIAL_OF]: manifest.name, 'sidecar.istio.io/inject': 'false' },
     annotations: { 'linkerd.io/inject': 'disabled' },
-    ownerReferences: [{ apiVersion: API_VERSION, kind: 'postgresql', name: manifest.name, uid: manifest.uid }],
+    // `kubectl drain` refuses a node that has a pod without a controller.
+    ownerReferences: [
+      { apiVersion: API_VERSION, kind: 'postgresql', name: manifest.name, uid: manifest.uid, controller: true },
+    ],
   }
   let refusal = ''
   for (const spec of trialSpecs(place, plan)) {

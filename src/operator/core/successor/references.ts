@@ -45,6 +45,19 @@ function keysOf(source: Json | undefined): readonly string[] {
   return [source, ...listAt(source, 'items')].map((one) => textAt(one, 'key')).filter(Boolean)
 }
 
+const SECRETS_STORE = 'secrets-store.csi.k8s.io'
+
+/**
+ * Tells whether a pod of this template may itself bring about what it needs. The Secrets Store CSI driver creates a Secret only once a pod mounts
+ * its volume, and labels it. An existing Secret without that label is not the driver's, so the driver will not add a key to it.
+ * @param object the needed object, or `null` if it does not exist
+ */
+export function mayComeWithPod(template: JsonObject, { kind }: Need, object: JsonObject | null): boolean {
+  const hasDriver = listAt(template, 'spec', 'volumes').some((one) => textAt(one, 'csi', 'driver') === SECRETS_STORE)
+  const isOfDriver = object === null || textAt(object, 'metadata', 'labels', `${SECRETS_STORE}/managed`) === 'true'
+  return kind === 'Secret' && hasDriver && isOfDriver
+}
+
 /** @param object the needed object, or `null` if it does not exist */
 export function whyUnmet({ kind, name, keys }: Need, object: JsonObject | null): string | null {
   if (object === null) return `${kind} "${name}" not found`

@@ -3,7 +3,7 @@ import { test } from 'node:test'
 import type { JsonObject } from '../../../cluster/text/json.ts'
 import { listAt, mapAt, valueAt } from '../fields.ts'
 import { exceedsQuota, shareOf } from './quota.ts'
-import { needsOf, whyUnmet } from './references.ts'
+import { mayComeWithPod, needsOf, whyUnmet } from './references.ts'
 import { judgeTrials, type Trials, trialSpecs, trialSubject } from './trial-pods.ts'
 
 const sized = (resources: JsonObject, more: JsonObject = {}): JsonObject => ({
@@ -60,6 +60,17 @@ test('each Secret, ConfigMap, claim or key that a pod template requires is repor
       'ConfigMap "p" not found',
     ],
   )
+})
+
+test('the Secrets Store CSI driver may provide a missing Secret or a key of its own Secret, and nothing else', () => {
+  const template = { spec: { volumes: [{ csi: { driver: 'secrets-store.csi.k8s.io' } }] } }
+  const need = { kind: 'Secret', name: 's', keys: ['a'] } as const
+  const managed = { metadata: { labels: { 'secrets-store.csi.k8s.io/managed': 'true' } } }
+  assert.deepEqual(
+    [null, managed, {}].map((object) => mayComeWithPod(template, need, object)),
+    [true, true, false],
+  )
+  assert.equal(mayComeWithPod(template, { ...need, kind: 'ConfigMap' }, null), false)
 })
 
 const PLAN = {
@@ -120,6 +131,17 @@ test("a pod that tries out the new template holds the change back only if it fai
   ]
   for (const [trials, seconds, expected] of rows)
     assert.equal(judgeTrials(trials, PLAN, seconds * 1000).kind, expected, `${seconds} s: ${JSON.stringify(trials)}`)
+  const withImage = { ...PLAN, template: { spec: { containers: [{ image: 'next' }] } }, before: sized({}) }
+  for (const [trials, expected] of [
+    [{ here: unmatched }, /"place":"anywhere"/],
+    [{ here: unmatched, anywhere: waiting('ImagePullBackOff') }, /refused/],
+    [{ here: unmatched, anywhere: done }, /"place":"elsewhere"/],
+    [{ here: unmatched, anywhere: unmatched }, /"place":"elsewhere"/],
+    [{ here: unmatched, anywhere: done, elsewhere: bound }, /passed/],
+    [{ here: 'a quota', anywhere: 'a quota', elsewhere: 'a quota' }, /unknown/],
+  ] as const)
+    assert.match(JSON.stringify(judgeTrials(trials, withImage, 50_000)), expected)
+  assert.doesNotMatch(JSON.stringify(trialSpecs('anywhere', PLAN)), /n1|pgdata/)
   const raised = { ...PLAN, template: { spec: { ...mapAt(PLAN.template, 'spec'), priorityClassName: 'high' } } }
   assert.equal(judgeTrials({ here: full, elsewhere: full }, raised, 50_000).kind, 'unknown')
   assert.equal(trialSpecs('here', raised)[0]?.['priorityClassName'], 'low')

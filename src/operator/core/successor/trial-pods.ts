@@ -3,14 +3,15 @@
  * placement, and runs only `true`.
  * The first trial pod goes to a member's node, and requests only what the member's new pod, its "successor", needs beyond the old one. If that node
  * refuses it, a second trial pod of the full size may go to any node. Both stay while they are pending, so an autoscaler sees the second, and room
- * that becomes free ends the wait. Invariant: a trial holds a change back only for a reason that would also stop the successor.
+ * that becomes free ends the wait. For a single member the second pulls no image, so a pod without requests tries new images before it, on any
+ * node. Invariant: a trial holds a change back only for a reason that would also stop the successor.
  */
 import type { Json, JsonObject } from '../../../cluster/text/json.ts'
 import { listAt, mapAt, textAt, valueAt } from '../fields.ts'
 import { podTrouble } from '../steps/pod-trouble.ts'
 import { containersOf, shareOf } from './quota.ts'
 
-export type Place = 'here' | 'elsewhere'
+export type Place = 'here' | 'anywhere' | 'elsewhere'
 
 /** Each value is the trial pod, or Kubernetes' reason for not creating it. */
 export type Trials = Readonly<Partial<Record<Place, JsonObject | string>>>
@@ -41,6 +42,8 @@ function requestsOf(template: Json | undefined): Readonly<Record<string, number>
   return Object.fromEntries([...new Set(names)].sort().map((name) => [name, shareOf(template, name)]))
 }
 
+const imagesOf = (template: JsonObject): readonly string[] => containersOf(template).map((one) => textAt(one, 'image'))
+
 /** Returns the parts of a template that a trial tests. */
 export function trialSubject(template: JsonObject): JsonObject {
   const spec = mapAt(template, 'spec')
@@ -49,7 +52,7 @@ export function trialSubject(template: JsonObject): JsonObject {
     ...pick(spec, ['nodeSelector', 'tolerations', 'imagePullSecrets']),
     scheduler,
     nodeAffinity: mapAt(spec, 'affinity', 'nodeAffinity'),
-    images: containersOf(template).map((one) => textAt(one, 'image')),
+    images: imagesOf(template),
     requests: requestsOf(template),
   }
 }
@@ -72,6 +75,7 @@ export function trialSpecs(place: Place, plan: TrialPlan): readonly JsonObject[]
   const { template, before, node, claims } = plan
   const whole = requestsOf(template)
   const own = mapAt(template, 'spec', 'affinity', 'nodeAffinity')
+  if (place === 'anywhere') return [{ ...specOf(plan, {}), affinity: { nodeAffinity: own } }]
   if (place === 'elsewhere') {
     // No container mounts these volumes, so they only guide the scheduler.
     const volumes = claims.map((claimName, i) => ({ name: `claim-${i}`, persistentVolumeClaim: { claimName } }))
@@ -120,13 +124,18 @@ function resourcesOf(requests: Readonly<Record<string, number>>): JsonObject {
 }
 
 export function judgeTrials(
-  { here, elsewhere }: Trials,
-  { template, before }: Pick<TrialPlan, 'template' | 'before'>,
+  { here, anywhere, elsewhere }: Trials,
+  { template, before, claims }: Omit<TrialPlan, 'node'>,
   nowMs: number,
 ): TrialVerdict {
   if (here === undefined && elsewhere === undefined) return { kind: 'start', place: 'here' }
   const first = typeof here === 'object' ? here : null
   if (first && !isUnschedulable(first)) return judgeStart(first, nowMs)
+  if (claims.length > 0 && imagesOf(template).join() !== imagesOf(before).join()) {
+    if (anywhere === undefined) return { kind: 'start', place: 'anywhere' }
+    const ofImages = typeof anywhere === 'string' || isUnschedulable(anywhere) ? null : judgeStart(anywhere, nowMs)
+    if (ofImages && ofImages.kind !== 'passed') return ofImages
+  }
   if (elsewhere === undefined) return { kind: 'start', place: 'elsewhere' }
   if (typeof elsewhere === 'string') return { kind: 'unknown', reason: elsewhere }
   // A trial with the member's claims ends once it has a node, so that the volume is never attached for it.
