@@ -5,6 +5,7 @@ import { judgeWord, type WordFacts } from './cluster-word.ts'
 
 const FOR_POD = { kind: 'wait', reason: 'a pod', isForPods: true } as const
 const REFUSED = { ...FOR_POD, patienceMs: 60_000 }
+const DRAIN_SWITCHOVER = { activity: 'step', isDisrupted: true } as const
 
 /**
  * Simulates a series of reconciles, and returns the `PostgresClusterStatus` after each.
@@ -13,11 +14,18 @@ const REFUSED = { ...FOR_POD, patienceMs: 60_000 }
  */
 function words(first: string, ...moments: readonly (readonly [number, Partial<WordFacts>])[]): string {
   let previous: JsonObject = { PostgresClusterStatus: first, observedGeneration: 1 }
-  const calm = { generation: 1, hasFailed: false, activity: null, isDown: false }
+  const calm = {
+    generation: 1,
+    hasFailed: false,
+    activity: null,
+    isDown: false,
+    hasLeader: true,
+    reportsSyncFailed: 'overdue',
+  }
   const judged = moments.map(([seconds, changes]) => {
     const facts = { ...calm, isDisrupted: false, isHandingOver: false, previous, ...changes }
-    const { word, stalledSince } = judgeWord(facts, new Date(seconds * 1000).toISOString())
-    previous = { PostgresClusterStatus: word, observedGeneration: facts.generation, stalledSince }
+    const { word, stalledSince, disruptedSince } = judgeWord(facts, new Date(seconds * 1000).toISOString())
+    previous = { PostgresClusterStatus: word, observedGeneration: facts.generation, stalledSince, disruptedSince }
     return word
   })
   return judged.join(' ')
@@ -28,13 +36,53 @@ test('while it serves no clients, a new cluster stays Creating and an updating o
   assert.equal(words('Updating', [0, { isDown: true }], [100, { isDown: true }]), 'Updating UpdateFailed')
 })
 
-test('an outage or a missing member that the operator did not cause makes the cluster SyncFailed, even if a reconcile fails or the manifest changes meanwhile', () => {
-  for (const fault of [{ isDown: true }, { activity: FOR_POD }, { isDown: true, hasFailed: true }])
+test('an outage that the operator did not cause makes the cluster SyncFailed at once, and it stays so until all members are back', () => {
+  for (const fault of [{ isDown: true }, { isDown: true, hasFailed: true }, { activity: FOR_POD, hasFailed: true }])
     assert.equal(
-      words('Running', [0, fault], [900, { ...fault, generation: 2 }], [901, {}]),
-      'SyncFailed SyncFailed Running',
+      words('Running', [0, fault], [9, { activity: FOR_POD }], [900, { ...fault, generation: 2 }], [901, {}]),
+      'SyncFailed SyncFailed SyncFailed Running',
     )
-  assert.equal(words('Updating', [0, { activity: FOR_POD, isDisrupted: true }]), 'SyncFailed')
+})
+
+test('while clients can write, an evicted or deleted pod makes the cluster Updating for five minutes, and then SyncFailed instead of UpdateFailed', () => {
+  for (const first of [{ activity: FOR_POD }, { activity: FOR_POD, isDisrupted: true }, DRAIN_SWITCHOVER])
+    for (const later of [{ activity: FOR_POD }, { activity: REFUSED }])
+      assert.equal(
+        words('Running', [0, first], [1, later], [299, later], [300, later], [301, {}], [900, later]),
+        'Updating Updating Updating SyncFailed Running Updating',
+      )
+})
+
+test('a pod that keeps crashing makes the cluster SyncFailed after a minute', () => {
+  const crashed = { activity: { ...REFUSED, hasCrashed: true } }
+  assert.equal(words('Running', [0, crashed], [59, crashed], [60, crashed]), 'Updating Updating SyncFailed')
+})
+
+test('during a drain, the loss of the leader is SyncFailed at once, and a new leader gets 20 s to take writes', () => {
+  const down = { activity: FOR_POD, isDown: true }
+  assert.equal(words('Running', [0, { activity: FOR_POD }], [1, { ...down, hasLeader: false }]), 'Updating SyncFailed')
+  assert.equal(words('Running', [0, DRAIN_SWITCHOVER], [19, down], [20, down]), 'Updating Updating SyncFailed')
+})
+
+test('a step of a rolling update ends a disruption, so the failure of its pod is UpdateFailed', () => {
+  const stuck = { activity: REFUSED }
+  assert.equal(
+    words('Running', [0, { activity: FOR_POD }], [1, { activity: 'step' }], [2, stuck], [62, stuck]),
+    'Updating Updating Updating UpdateFailed',
+  )
+})
+
+test('report_sync_failed makes every disruption SyncFailed, as in release 5.4, or none, as in 5.3', () => {
+  const under = (reportsSyncFailed: string): string =>
+    words(
+      'Running',
+      [0, { reportsSyncFailed, activity: FOR_POD }],
+      [1, { reportsSyncFailed, isDown: true, hasLeader: false }],
+      [900, { reportsSyncFailed, isDown: true, hasLeader: false }],
+      [901, { reportsSyncFailed, isDown: true, hasFailed: true }],
+    )
+  assert.equal(under('immediately'), 'SyncFailed SyncFailed SyncFailed SyncFailed')
+  assert.equal(under('never'), 'Updating Updating Updating UpdateFailed')
 })
 
 test('a replacement pod that does not run makes the cluster UpdateFailed after a minute, and a revert of the manifest ends that', () => {
@@ -60,7 +108,7 @@ test("a cluster stays Updating during a long copy of a member's data, and that t
 test('a missing pod after a requested switchover or a change of the manifest makes the cluster Updating, not SyncFailed', () => {
   for (const cause of [{ isHandingOver: true }, { generation: 2 }])
     assert.equal(
-      words('Running', [0, { activity: FOR_POD, ...cause }], [2, { activity: FOR_POD }]),
+      words('Running', [0, { activity: FOR_POD, ...cause }], [900, { activity: FOR_POD }]),
       'Updating Updating',
     )
 })

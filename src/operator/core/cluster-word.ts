@@ -26,41 +26,72 @@ export interface WordFacts {
   readonly activity: Wait | 'step' | null
   /** Clients do not get what the manifest describes, and no major upgrade explains that. */
   readonly isDown: boolean
-  /** A member's node is not ready, or a drain evicts its pod. */
+  /** A leader runs and answers, and its pod is not ending. */
+  readonly hasLeader: boolean
+  /** A member's node is not ready, or a drain evicts its pod or makes the leader move. */
   readonly isDisrupted: boolean
   /** A switchover that a user has requested is under way, or has just ended. */
   readonly isHandingOver: boolean
+  /** The setting `report_sync_failed`. */
+  readonly reportsSyncFailed: string
 }
 
 export interface JudgedWord {
   readonly word: ClusterWord
   /** Since when the operator has been waiting for something that has a deadline, such as a pod that does not start. */
   readonly stalledSince: string | null
+  /** Since when a pod or the writes have been missing for a reason other than a change, such as a drain. */
+  readonly disruptedSince: string | null
   readonly isOverdue: boolean
 }
 
-/** A missing member or an outage is `Updating` only if it follows a change or a step of the operator, and only until its deadline. */
+/** A pod that was evicted or deleted gets this long to work again. An autoscaler may first have to start a node for it. */
+const RETURN_MS = 300_000
+/** After the switchover of a drain, the Service has to follow, and the new leader may have to choose another synchronous standby. */
+const SETTLE_MS = 20_000
+
+/**
+ * A missing member or an outage that follows a change of the manifest or a step of a rolling update is `Updating` until its deadline, and then
+ * `UpdateFailed`. Any other is a "disruption", which ends as `SyncFailed`. The status records that in `disruptedSince`, because `Updating` alone
+ * would make the next reconcile take it for the operator's own work.
+ */
 export function judgeWord(facts: WordFacts, nowIso: string): JudgedWord {
   const { previous, hasFailed, activity, isDown } = facts
   const wait = activity === 'step' ? null : activity
   if (isNew(previous)) {
     const word = hasFailed ? 'CreateFailed' : activity === null && !isDown ? 'Running' : 'Creating'
-    return { word, stalledSince: null, isOverdue: false }
+    return { word, stalledSince: null, disruptedSince: null, isOverdue: false }
   }
   // The timer of an outage has run since the old server stopped. So an outage gets the limit `START_MS`, even if what the operator now waits
   // for has a shorter limit, unless the new pod has crashed.
   const patienceMs = isDown && !wait?.hasCrashed ? START_MS : (wait?.patienceMs ?? null)
   // Each step, such as the replacement of a pod after a revert, restarts the timer.
   const stalledSince = patienceMs === null || activity === 'step' ? null : textAt(previous, 'stalledSince') || nowIso
-  const isOverdue = Date.parse(nowIso) - Date.parse(stalledSince ?? nowIso) >= (patienceMs ?? Number.POSITIVE_INFINITY)
+  const msSince = (iso: string | null): number => Date.parse(nowIso) - Date.parse(iso ?? nowIso)
+  const isOverdue = msSince(stalledSince) >= (patienceMs ?? Number.POSITIVE_INFINITY)
   const lacksMembers = activity !== 'step' && (isDown || wait?.isForPods === true)
-  const usual = hasFailed || isOverdue ? 'UpdateFailed' : activity === null && !isDown ? 'Running' : 'Updating'
-  return { word: lacksMembers && !followsChange(facts) ? 'SyncFailed' : usual, stalledSince, isOverdue }
+  if (!lacksMembers || followsChange(facts)) {
+    const word = hasFailed || isOverdue ? 'UpdateFailed' : activity === null && !isDown ? 'Running' : 'Updating'
+    return { word, stalledSince, disruptedSince: activity === 'step' && facts.isDisrupted ? nowIso : null, isOverdue }
+  }
+  const disruptedSince = textAt(previous, 'disruptedSince') || nowIso
+  const word = disruptionWord(facts, msSince(disruptedSince), isOverdue && wait?.hasCrashed === true)
+  return { word, stalledSince, disruptedSince, isOverdue: isOverdue && word !== 'Updating' }
+}
+
+/** Once a disruption is `SyncFailed`, it stays so until the cluster is whole again or the operator takes a step. */
+function disruptionWord(facts: WordFacts, lastedMs: number, keepsCrashing: boolean): ClusterWord {
+  const { previous, hasFailed, isDown, hasLeader, reportsSyncFailed } = facts
+  if (reportsSyncFailed === 'never') return hasFailed ? 'UpdateFailed' : 'Updating'
+  const word = textAt(previous, 'PostgresClusterStatus')
+  if (reportsSyncFailed === 'immediately' || word === 'SyncFailed' || hasFailed || keepsCrashing) return 'SyncFailed'
+  const isRoutine = isDown ? hasLeader && word === 'Updating' && lastedMs < SETTLE_MS : lastedMs < RETURN_MS
+  return isRoutine ? 'Updating' : 'SyncFailed'
 }
 
 function followsChange({ previous, generation, isDisrupted, isHandingOver }: WordFacts): boolean {
   const word = textAt(previous, 'PostgresClusterStatus')
-  if (isDisrupted || word === 'SyncFailed') return false
+  if (isDisrupted || word === 'SyncFailed' || previous['disruptedSince']) return false
   return (
     word === 'Updating' || word === 'UpdateFailed' || isHandingOver || previous['observedGeneration'] !== generation
   )

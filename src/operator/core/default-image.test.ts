@@ -10,10 +10,10 @@ const HOUR_MS = 3_600_000
 const RUNNING = { PostgresClusterStatus: 'Running', phase: 'Healthy', majorVersion: '17' }
 const FAILED = { ...RUNNING, PostgresClusterStatus: 'UpdateFailed', phase: 'Degraded' }
 const LATER = { maintenanceWindows: ['02:00-03:00'] }
-const settings = { docker_image: 'new', enable_lazy_spilo_upgrade: false }
+const settings = { ...DEFAULT_SETTINGS, docker_image: 'new' }
 
 /** Chooses the image for a cluster whose StatefulSet an earlier release has made with the image `old`. */
-function choice(more: JsonObject, changes: Partial<ImageFacts> = {}): ImageChoice {
+function choice(more: JsonObject, changes: Partial<ImageFacts> = {}, turns = new ImageTurns(8)): ImageChoice {
   const spec = { numberOfInstances: 2, postgresql: { version: '17' }, volume: { size: '1Gi' }, ...more }
   const read = parseManifest({ metadata: { name: 'shop' }, spec })
   assert.ok(read.kind === 'manifest')
@@ -23,7 +23,7 @@ function choice(more: JsonObject, changes: Partial<ImageFacts> = {}): ImageChoic
     { ...DEFAULT_SETTINGS, docker_image: 'old' },
     { replicas: 2, firstConfiguration: '' },
   )
-  return chooseImage({ manifest, settings, set, status: RUNNING, nowMs: 25 * HOUR_MS, ...changes }, new ImageTurns(8))
+  return chooseImage({ manifest, settings, set, status: RUNNING, nowMs: 25 * HOUR_MS, ...changes }, turns)
 }
 
 test('a new default image waits for the maintenance window, even if only the poolers use the default image', () => {
@@ -50,6 +50,15 @@ test('a new default image does not wait if it replaces no pod, may repair a fail
     [{ postgresql: { version: '18' } }, {}],
   ] as const)
     assert.deepEqual(choice({ ...LATER, ...spec }, changes), { image: 'new' })
+})
+
+test('without enable_staged_image_update, a new default image waits neither for the maintenance window nor for other clusters', () => {
+  const turns = new ImageTurns(8)
+  turns.take('another', 25 * HOUR_MS)
+  assert.equal(choice({}, {}, turns).image, 'old')
+  assert.deepEqual(choice(LATER, { settings: { ...settings, enable_staged_image_update: false } }, turns), {
+    image: 'new',
+  })
 })
 
 test('one cluster gets a new default image first, and several follow only after its success', () => {

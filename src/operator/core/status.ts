@@ -39,6 +39,8 @@ export interface StatusFacts extends HealthFacts {
   readonly isHandingOver?: boolean
   /** Says when the cluster gets a new `docker_image`. */
   readonly imageDelay?: string | undefined
+  /** The setting `report_sync_failed`. */
+  readonly reportsSyncFailed: string
   /** The current status. */
   readonly previous: JsonObject
 }
@@ -52,7 +54,7 @@ export function clusterStatus(facts: StatusFacts, nowIso: string): JsonObject {
   const healthy = members?.filter(({ isHealthy }) => isHealthy).length ?? 0
   const wanted = manifest.spec.instances
   const waiting = waitsFor(facts)
-  const { word, stalledSince, isOverdue } = wordOf(facts, nowIso)
+  const { word, stalledSince, disruptedSince, isOverdue } = wordOf(facts, nowIso)
   // An outage gets a fixed text. The agents' own sentence may say how long it has lasted, and each new text would cause an Event.
   const failures = isOverdue ? [...facts.failures, waiting ?? 'the cluster does not take writes'] : facts.failures
   const ignored = manifest.ignored.length === 0 ? '' : `; ${ignoredText(manifest.ignored)}`
@@ -70,6 +72,7 @@ export function clusterStatus(facts: StatusFacts, nowIso: string): JsonObject {
     observedGeneration: manifest.generation,
     reason,
     stalledSince,
+    disruptedSince,
     ...memberFields(facts, wanted),
     poolers: facts.poolers.length > 0 ? facts.poolers : null,
     // These two show what the pod template has, also where the manifest leaves the choice to the operator.
@@ -101,6 +104,10 @@ function wordOf(facts: StatusFacts, nowIso: string): JudgedWord {
     parseBool(manifest.spec.parameters['default_transaction_read_only'] ?? false) === true &&
     members?.some(({ isLeader, isHealthy }) => isLeader && isHealthy)
   const serves = manifest.spec.instances === 0 || (verdict && isServing(verdict)) || isReadOnly
+  const leaderPod = pods.find((pod) =>
+    members?.some((one) => one.name === pod.name && one.isLeader && one.isHealthy && !one.isOutOfReach),
+  )
+  const leavesNode = activity?.kind === 'switchover' && pods.some((pod) => pod.name === activity.from && pod.mustMove)
   return judgeWord(
     {
       previous,
@@ -108,7 +115,10 @@ function wordOf(facts: StatusFacts, nowIso: string): JudgedWord {
       hasFailed: failures.length > 0,
       activity: activity === null || activity.kind === 'wait' ? activity : 'step',
       isDown: !serves && !isUpgrading,
-      isDisrupted: pods.some(({ node, mustMove, isEnding }) => isNotReady(node) || (mustMove && isEnding)),
+      hasLeader: leaderPod?.isEnding === false,
+      reportsSyncFailed: facts.reportsSyncFailed,
+      isDisrupted:
+        leavesNode || pods.some(({ node, mustMove, isEnding }) => isNotReady(node) || (mustMove && isEnding)),
       isHandingOver,
     },
     nowIso,
