@@ -12,7 +12,7 @@ import { removeTree } from '../harness/remove-tree.ts'
 import { place, run, useOperator } from './installation.ts'
 
 const PROGRAMS = ['operator', 'router', 'image/configure', 'image/pooler', 'image/label-pod', 'image/fetch-backup']
-const OLD_IMAGE = 'registry.example/matriarch:released'
+export const OLD_IMAGE = 'registry.example/matriarch:released'
 export const NEW_IMAGE = 'registry.example/matriarch:latest'
 
 const apply = (objects: string): Promise<string> =>
