@@ -3,6 +3,7 @@ import { dirname, join } from 'node:path'
 import { isObject, type JsonObject, sectionOf } from '../../cluster/text/json.ts'
 import { loadCache } from '../../config/cache.ts'
 import { textAt } from '../../config/document-path.ts'
+import { withSecrets } from '../../config/secret-files.ts'
 import { isWitness } from '../../config/sections/section-store.ts'
 import { certificatesIn } from '../../config/tls/certificates.ts'
 import { parseYaml } from '../../config/yaml/yaml.ts'
@@ -13,6 +14,7 @@ import { TLS_FILES } from '../../system/host-files.ts'
 export interface FirstCluster {
   /** The path of the member's file that was read. */
   readonly path: string
+  /** That file, with the passwords in place of keys such as `password_file`. */
   readonly file: JsonObject
   readonly dynamic: JsonObject
   /** The PostgreSQL version of this host's data. If the host has no data, it is `null` and `dynamic` is the file's `bootstrap.dcs`. */
@@ -49,7 +51,8 @@ export async function readFirstCluster(directory: string, configDir: string, ca:
     throw new Error(
       `neither ${join(directory, 'NAME', FILE)} nor ${join(configDir, FILE)} is the file of a server: run the command on a server of the first cluster`,
     )
-  const { path, file } = member
+  const { path } = member
+  const file = await withSecrets(member.file)
   const authorities = readAuthorities(dirname(path))
   const offered = certificatesIn(readAuthorities(ca))
   if (!certificatesIn(authorities).some((trusted) => offered.some(({ raw }) => raw.equals(trusted.raw))))

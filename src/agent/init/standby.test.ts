@@ -132,6 +132,28 @@ test("init for a standby cluster copies the current passwords, hosts and setting
   assert.match(stdout, /Not copied from that file: postgresql.parameters.archive_command, tags\n/)
 })
 
+test("a standby cluster gets the passwords that the first cluster's member keeps in files, and init names a file that is missing", () => {
+  const filed = (name: string): JsonObject => {
+    writeFileSync(path(`${name}.secret`), `${name} in a file\n`)
+    return { password: null, password_file: path(`${name}.secret`) }
+  }
+  const options = member('filed', {
+    restapi: { routers: filed('router') },
+    raft: filed('raft'),
+    postgresql: { authentication: { rewind: filed('rewind') } },
+  })
+  const { status, stderr } = standby('from-files', ...options)
+  assert.equal(status, 0, stderr)
+  const { postgresql, restapi } = yaml('from-files/west1/patroni.yml')
+  const { raft } = yaml('from-files/west1/other-site.yml')
+  assert.deepEqual(
+    [postgresql.authentication.rewind.password, restapi.routers.password, raft.password],
+    ['rewind in a file', 'router in a file', 'raft in a file'],
+  )
+  rmSync(path('raft.secret'))
+  assert.match(standby('from-no-file', ...options).stderr, /raft\.password_file: \S+raft\.secret: no such file/)
+})
+
 test('a standby cluster can be set up from files that the first release of init wrote, and with two servers and a witness it gets no strict mode', () => {
   cpSync(path('orders'), path('old'), { recursive: true })
   const later = {
