@@ -73,9 +73,9 @@ export function secretFilesOf(written: JsonObject): ReadonlyMap<string, string> 
   return new Map(keys.map((key) => [key, textAt(written, key.split('.'))] as const).filter(([, file]) => file !== ''))
 }
 
-/** For commands that parse a member's file themselves. @throws if a secret cannot be read */
-export async function withSecrets(written: JsonObject): Promise<JsonObject> {
-  const { document, findings } = await readSecrets(written)
+/** For commands that parse a configuration file themselves. @throws if a secret cannot be read */
+export async function withSecrets(written: JsonObject, paths = SECRET_PATHS): Promise<JsonObject> {
+  const { document, findings } = await readSecrets(written, paths)
   const fatal = findings.find(({ severity }) => severity === 'fatal')
   if (fatal) throw new Error(`${fatal.path.join('.')}: ${fatal.message}`)
   return document

@@ -1,9 +1,15 @@
 import assert from 'node:assert/strict'
+import { mkdtemp, rm, writeFile } from 'node:fs/promises'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
 import { test } from 'node:test'
 import type { JsonObject } from '../../cluster/text/json.ts'
+import { systemClock } from '../../system/clock.ts'
+import { loadConfiguration } from '../configuration/configuration.ts'
 import type { MemberAnswer } from '../session.ts'
 import type { Keywords } from '../sql/client.ts'
 import { answered, ORDERS, type TestWorld, testWorld } from '../testing/world.ts'
+import { withRouterFile } from './configuration.ts'
 import { routedCluster } from './router-file.ts'
 
 const FILE = '/etc/matriarch/router.yml'
@@ -83,6 +89,27 @@ test("the router's credentials are not used, and its file serves no command that
   const { code, err } = await world.run('-c', FILE, 'switchover', '--force')
   assert.match(err, /Only status, why and drill work with the router's file/)
   assert.deepEqual([code, world.sent, world.written], [1, [], []])
+})
+
+test("the password of the router's client key comes from its file, and no other secret's file is read", async (t) => {
+  const folder = await mkdtemp(join(tmpdir(), 'matriarch-application-host-'))
+  t.after(() => rm(folder, { recursive: true }))
+  const [present, missing] = [join(folder, 'present'), join(folder, 'missing')]
+  await writeFile(present, 'of the key\n')
+  const credentials = { username: 'router', password_file: missing }
+  const [orders, stock] = [present, missing].map((file) => ({ ...ROUTE, credentials, tls: { key_password_file: file } }))
+  const configFile = join(folder, 'router.yml')
+  await writeFile(configFile, JSON.stringify({ clusters: { orders, stock } }))
+  const request = {
+    configFile, dcsUrl: null, insecure: false, program: 'matriarchctl', platform: process.platform,
+    env: {}, home: folder, clock: systemClock, signal: t.signal, members: () => assert.fail('no member is asked'),
+  }
+  const loaded = await loadConfiguration(request)
+  assert.equal((await withRouterFile(loaded, request, 'orders')).rest.keyfilePassword, 'of the key')
+  await assert.rejects(
+    withRouterFile(loaded, request, 'stock'),
+    /router\.yml: clusters\.stock\.tls\.key_password_file: \S+missing: no such file/,
+  )
 })
 
 test("a router's file that does not lead to one cluster is refused with the reason", async () => {

@@ -1,13 +1,16 @@
 // Configures the tool on an application's host, which has only the file of `matriarch router`.
 import { leaderMember } from '../../cluster/keys/view.ts'
+import { errorText } from '../../cluster/text/error-text.ts'
+import type { JsonObject } from '../../cluster/text/json.ts'
 import { realFiles } from '../../config/files.ts'
+import { withSecrets } from '../../config/secret-files.ts'
 import { withBudget } from '../../ports/clock.ts'
 import { type ConfigurationRequest, type CtlConfiguration, loadConfiguration } from '../configuration/configuration.ts'
 import { isReadable } from '../configuration/configuration-file.ts'
 import { CtlError } from '../errors.ts'
 import type { MemberApi, Session } from '../session.ts'
 import { readThrough } from './relayed-store.ts'
-import { isRouterFile, routedCluster, type Site } from './router-file.ts'
+import { isRouterFile, type RoutedCluster, routedCluster, type Site } from './router-file.ts'
 
 const ROUTER_FILE = '/etc/matriarch/router.yml'
 /** The time limit for asking a site whether it has a primary. */
@@ -38,7 +41,7 @@ export async function withRouterFile(
   }
   const { document } = configFile === null ? await loadConfiguration({ ...request, configFile: file }) : loaded
   if (!isRouterFile(document)) return loaded
-  const { sites, rest, serverCa } = routedCluster(file, document, cluster ?? loaded.scope)
+  const { sites, rest, serverCa } = await withKeyPassword(file, document, cluster ?? loaded.scope)
   const config = {
     ...loaded,
     foundFile: configFile === null ? file : null,
@@ -47,6 +50,15 @@ export async function withRouterFile(
   }
   const site = sites.length > 1 ? await siteWithPrimary(request, request.members(config), sites) : null
   return { ...config, ...(site ?? sites[0]) }
+}
+
+/** Of the router's secrets, only the password of this cluster's client key is read. The user may have no right to read the other files. */
+async function withKeyPassword(file: string, written: JsonObject, name: string | null): Promise<RoutedCluster> {
+  const { key } = routedCluster(file, written, name)
+  const document = await withSecrets(written, [['clusters', key, 'tls', 'key_password']]).catch((error: unknown) => {
+    throw new CtlError(`${file}: ${errorText(error)}`)
+  })
+  return routedCluster(file, document, name)
 }
 
 /** The router follows a swap or a promotion to the other site, so the user means the site that has the primary now. */

@@ -12,6 +12,8 @@ export interface Site {
 }
 
 export interface RoutedCluster {
+  /** The cluster's key under `clusters`. */
+  readonly key: string
   /** The sites that the user may mean, with the router's own site first. */
   readonly sites: readonly [Site, ...Site[]]
   readonly rest: RestAccess
@@ -52,6 +54,7 @@ export function routedCluster(file: string, document: JsonObject, name: string |
   const [first = own, ...others] = [own, ...partner].filter((site) => name === null || site.scope === name)
   const tls = route.section('tls')
   return {
+    key: scope,
     sites: [first, ...others],
     rest: {
       credentials: null,
