@@ -37,7 +37,7 @@ export async function readSecrets(
   const deadline = performance.now() + LIMIT_MS
   for (const secret of paths) {
     const key = secret.at(-1)
-    const path = secret.with(-1, `${key}_file`)
+    const path = [...secret.slice(0, -1), `${key}_file`]
     const file = at(written, path)
     if (file === undefined) continue
     document = withValue(document, path, null)

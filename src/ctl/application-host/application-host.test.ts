@@ -97,12 +97,24 @@ test("the password of the router's client key comes from its file, and no other 
   const [present, missing] = [join(folder, 'present'), join(folder, 'missing')]
   await writeFile(present, 'of the key\n')
   const credentials = { username: 'router', password_file: missing }
-  const [orders, stock] = [present, missing].map((file) => ({ ...ROUTE, credentials, tls: { key_password_file: file } }))
+  const [orders, stock] = [present, missing].map((file) => ({
+    ...ROUTE,
+    credentials,
+    tls: { key_password_file: file },
+  }))
   const configFile = join(folder, 'router.yml')
   await writeFile(configFile, JSON.stringify({ clusters: { orders, stock } }))
   const request = {
-    configFile, dcsUrl: null, insecure: false, program: 'matriarchctl', platform: process.platform,
-    env: {}, home: folder, clock: systemClock, signal: t.signal, members: () => assert.fail('no member is asked'),
+    configFile,
+    dcsUrl: null,
+    insecure: false,
+    program: 'matriarchctl',
+    platform: process.platform,
+    env: {},
+    home: folder,
+    clock: systemClock,
+    signal: t.signal,
+    members: () => assert.fail('no member is asked'),
   }
   const loaded = await loadConfiguration(request)
   assert.equal((await withRouterFile(loaded, request, 'orders')).rest.keyfilePassword, 'of the key')
