@@ -65,6 +65,8 @@ const COSTS: readonly (readonly [patterns: readonly string[], Partial<Cost>])[] 
       '**/long/short-timeout',
       '**/package-scripts',
       '**/raft-group-id',
+      '**/long/failover-message',
+      'arm64:**',
     ],
     { seconds: 40 },
   ],

@@ -12,9 +12,10 @@ import { promtoolFolders } from '../promtool.mjs'
 import { ansible, bareDebian } from '../provision/bare-hosts.ts'
 import { attempt, type Found, output } from '../provision/command.ts'
 import { companionsBin } from '../provision/companions.ts'
-import { seaweedFs } from '../provision/conda.ts'
+import { oldestKubernetes, seaweedFs } from '../provision/conda.ts'
 import { nssWrapper, postgresExporter, rclone, tini } from '../provision/containers.ts'
 import { bootableDebian } from '../provision/emulated-host.ts'
+import { arm64Emulator } from '../provision/emulator.ts'
 import { containerRuntime, hasCgroupV1, pauseImage, whyNoNodes } from '../provision/node-runtime.ts'
 import { MAJORS, postgresBin } from '../provision/postgres.ts'
 import { pythonEnvironment } from '../python.mjs'
@@ -79,6 +80,7 @@ const FINDS = {
   Consul: () => located('CONSUL', findConsul()),
   ZooKeeper: () => located('ZOOKEEPER', findZooKeeper()),
   Kubernetes: () => located('KUBERNETES_BIN', findKubernetes()),
+  'oldest Kubernetes': () => ({ variables: { KUBERNETES_BIN: oldestKubernetes() } }),
   SeaweedFS: () => ({ variables: { WEED: process.env['WEED'] ?? seaweedFs() } }),
   Patroni: () => located('PATRONI', findPatroni()),
   'older Patronis'() {
@@ -121,6 +123,7 @@ const FINDS = {
     )
     return { variables: { MATRIARCH_BOOTABLE_DEBIAN: bootableDebian() } }
   },
+  'arm64 emulator': () => ({ variables: { MATRIARCH_QEMU_ARM64: arm64Emulator() } }),
   Ansible: () => ({ variables: { MATRIARCH_ANSIBLE: ansible() } }),
   'Debian updates': () => ({ variables: { MATRIARCH_LATER_DEBS: laterDebs() } }),
 } satisfies Record<string, Find | ((options: Options) => void)>

@@ -164,6 +164,13 @@ export const TABLE: readonly Row[] = [
     needs: [...MACHINE, 'oldest versions'],
   },
   { suite: 'oldest', tier: 'long', files: [LIFE], needs: [...MACHINE, 'oldest versions'], dcs: 'etcd3' },
+  {
+    suite: 'oldest',
+    tier: 'long',
+    files: ['test/kubernetes/operator'],
+    needs: [...MACHINE, 'root', 'oldest Kubernetes', 'tini'],
+  },
+  { suite: 'arm64', tier: 'long', files: ['test/arm64/*'], needs: ['root', 'tools', 'arm64 emulator'] },
   { suite: 'consul', tier: 'servers', files: ['**.consul', LIFE], needs: MACHINE, dcs: 'consul' },
   { suite: 'zookeeper', tier: 'servers', files: ['**.zookeeper', LIFE], needs: MACHINE, dcs: 'zookeeper' },
   { suite: 'kubernetes', tier: 'servers', files: ['**.kubernetes', LIFE], needs: MACHINE, dcs: 'kubernetes' },

@@ -13,6 +13,16 @@ export function seaweedFs(): string {
   return join(root, 'env/bin/weed')
 }
 
+/** @returns the folder with the control plane and kubectl of the oldest version in docs/supported-versions.md; fetched on first use */
+export function oldestKubernetes(): string {
+  const version = '1.30'
+  const root = cached(`kubernetes-${version}`, (making) => {
+    if (!runs('micromamba', '--version')) throw new Error('install micromamba')
+    install(join(making, 'env'), `kubernetes-server=${version}`, `kubernetes-client=${version}`)
+  })
+  return join(root, 'env/bin')
+}
+
 /** @returns the machine's Go, or else one that is installed into this folder */
 export function goCompiler(folder: string): string {
   // From 1.21 on, Go fetches the toolchain that a module asks for. Debian 12 has 1.19.
@@ -22,8 +32,8 @@ export function goCompiler(folder: string): string {
   return join(folder, 'bin/go')
 }
 
-function install(prefix: string, specification: string): void {
+function install(prefix: string, ...specifications: readonly string[]): void {
   // The files are copied, because links would point into a package cache in a home that the servers' user cannot enter.
   const options = ['--quiet', '--yes', '--always-copy', '--override-channels', '--channel', 'conda-forge']
-  output('micromamba', ['create', ...options, '--prefix', prefix, specification])
+  output('micromamba', ['create', ...options, '--prefix', prefix, ...specifications])
 }
