@@ -1,4 +1,5 @@
-// Runs the commands of the section "A second site" in docs/ansible.md exactly as they are printed there.
+// Runs the commands of the section "A second site" in docs/ansible.md exactly as they are printed there. The first cluster comes from an
+// inventory of release 5.4, with its signed repository.
 import assert from 'node:assert/strict'
 import { existsSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -7,13 +8,31 @@ import { test } from 'node:test'
 import { parse } from 'yaml'
 import { stepOf } from '../documents.ts'
 import { debian, Hosts } from '../hosts.ts'
-import { prepareAnsible, typeAt } from './control-node.ts'
+import { layCheckout, prepareAnsible, serveRepository, typeAt } from './control-node.ts'
 
 const { MATRIARCH_BARE_DEBIAN: archive = '' } = process.env
 const PAGE = 'docs/ansible.md'
 const SECTION = '## A second site'
 const ROUTER = '/etc/matriarch/router.yml'
 const ROUTER_PID = 'systemctl show -p MainPID matriarch-router'
+const RELEASED_INVENTORY = `all:
+  vars:
+    ansible_user: root
+    matriarch_cluster: orders
+    matriarch_replication: quorum
+    matriarch_init_options: [--fast-failover]
+    matriarch_repository: http://192.0.2.21:8000
+    matriarch_repository_key: matriarch.asc
+    matriarch_application: shop
+matriarch_routers:
+  hosts:
+    app1: {ansible_host: 192.0.2.21}
+matriarch_servers:
+  hosts:
+    db1: {ansible_host: 192.0.2.11}
+    db2: {ansible_host: 192.0.2.12}
+    db3: {ansible_host: 192.0.2.13}
+`
 const ADDRESSES = {
   ...Object.fromEntries([1, 2, 3].map((n) => [`db${n}`, `192.0.2.1${n}`])),
   ...Object.fromEntries([1, 2, 3].map((n) => [`west${n}`, `192.0.2.3${n}`])),
@@ -35,8 +54,13 @@ test('an inventory and one run of the playbook make a standby cluster that strea
     assert.equal(status, wanted, output.slice(-9000))
     return output
   }
-  await prepareAnsible(home, hosts, app1)
-  await play('inventory.yml', stepOf(PAGE, '1. Write', 'yaml').join(''), stepOf(PAGE, '2. Run it').join(''))
+  layCheckout(home)
+  await prepareAnsible(home, hosts)
+  await serveRepository(home, app1)
+  const first = await play('inventory.yml', RELEASED_INVENTORY, 'ansible-playbook -i inventory.yml ansible/cluster.yml')
+  // A finding of doctor does not fail the run, and the package still comes from the repository.
+  assert.match(first, /ERROR no_backup/)
+  assert.match(await db1.do('apt-cache policy matriarch'), /192\.0\.2\.21:8000/)
   await app1.do(`sed -i 's/^  orders:$/& # mine\\n    hold_limit: 50/' ${ROUTER}`)
   const [edited, started] = [await app1.do(`cat ${ROUTER}`), await app1.do(ROUTER_PID)]
   assert.match(edited, /# mine/)

@@ -1,37 +1,54 @@
-// Runs the commands of docs/ansible.md exactly as printed, against hosts that have only SSH and Python. Ansible runs in the network of the
-// application's host.
+// Runs the three commands of docs/quick-start.md in a fresh checkout, against hosts that have only SSH and Python. Ansible runs in the network
+// of the application's host.
 import assert from 'node:assert/strict'
 import { execFileSync } from 'node:child_process'
-import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { existsSync, mkdtempSync, readdirSync, readFileSync, readlinkSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { after, before, test } from 'node:test'
+import { parse } from 'yaml'
+import { freshClone, sh } from '../../harness/checkouts.ts'
 import { until } from '../../harness/wait.ts'
 import { CompanyCa } from '../../support/company-ca.ts'
 import { stepOf } from '../documents.ts'
 import { type DebianHost, debian, Hosts, type Outcome } from '../hosts.ts'
 import { throwawayKey } from '../signed-repository.ts'
-import { prepareAnsible, typeAt } from './control-node.ts'
-import { HEAL_MS, settled } from './quick-hosts.ts'
+import { prepareAnsible, serveRepository, typeAt } from './control-node.ts'
+import { HEAL_MS, QUICK_START, settled } from './quick-hosts.ts'
 
 const { MATRIARCH_BARE_DEBIAN: archive = '' } = process.env
-const PAGE = 'docs/ansible.md'
 const ADDRESSES = { db1: '192.0.2.11', db2: '192.0.2.12', db3: '192.0.2.13', db4: '192.0.2.14', app1: '192.0.2.21' }
-const [INVENTORY = ''] = stepOf(PAGE, '1. Write', 'yaml')
-const PLAYBOOK = stepOf(PAGE, '2. Run it')[0]?.trim() ?? ''
+const [INVENTORY = ''] = stepOf(QUICK_START, '## Three commands', 'yaml')
+const COMMANDS = stepOf(QUICK_START, '## Three commands').join('').trim().split('\n')
+const [PACKAGE = '', PLAYBOOK = '', DRILL = ''] = COMMANDS
 const DB4 = '    db4: {ansible_host: 192.0.2.14}\n'
 
-/** The control node's working directory. */
-const home = mkdtempSync(join(tmpdir(), 'matriarch-ansible-'))
+const folder = mkdtempSync(join(tmpdir(), 'matriarch-ansible-'))
+/** The control node's working directory, which is the checkout. */
+const home = join(folder, 'checkout')
 let hosts: Hosts | string = './check --only installation makes the packages'
 let hasFailed = false
 /** The output of all Ansible runs. */
 let log = ''
+/** The arguments of the processes that were seen on the hosts and the control node while a command ran. */
+const processes = new Set<string>()
 const host = (name: string): DebianHost => (hosts as Hosts).get(name)
 const all = (): readonly DebianHost[] => (hosts as Hosts).all
 
+function noteProcesses(networks: readonly string[]): void {
+  for (const pid of readdirSync('/proc').filter((name) => /^\d+$/.test(name)))
+    try {
+      if (networks.includes(readlinkSync(`/proc/${pid}/ns/net`)))
+        processes.add(readFileSync(`/proc/${pid}/cmdline`, 'utf8'))
+    } catch {
+      // The process has ended.
+    }
+}
+
 async function type(command: string): Promise<Outcome> {
-  const outcome = await typeAt(host('app1'), home, command)
+  const networks = await Promise.all(all().map(async (one) => (await one.do('readlink /proc/self/ns/net')).trim()))
+  const watch = setInterval(noteProcesses, 100, networks)
+  const outcome = await typeAt(host('app1'), home, command).finally(() => clearInterval(watch))
   log += outcome.output
   return outcome
 }
@@ -53,15 +70,17 @@ const withVariable = (name: string, value: string, inventory = INVENTORY): strin
 /** Records what a run of the playbook could change: files with their times, and the processes of the services. */
 function snapshot(): Promise<readonly string[]> {
   const places = '/etc /usr/share/keyrings /var/lib/dpkg/status /var/cache/matriarch* /run/matriarch-ansible'
-  const script = `find ${places} -type f -printf '%p %T@\\n' 2> /dev/null | sort; systemctl show -p MainPID matriarch matriarch-router pgbouncer`
+  const script = `find ${places} -type f -printf '%p %T@\\n' 2> /dev/null | sort
+    find /srv -maxdepth 2 -printf '%p %U %m\\n' | sort
+    systemctl show -p MainPID matriarch matriarch-router pgbouncer matriarch-port-check`
   return Promise.all(all().map((one) => one.do(script)))
 }
 
-async function refused(inventory: string, reason: RegExp): Promise<void> {
+async function refused(inventory: string, ...reasons: readonly RegExp[]): Promise<void> {
   const [before, hadFiles] = [await snapshot(), existsSync(join(home, 'orders'))]
   const { status, output } = await play(inventory)
   assert.notEqual(status, 0)
-  assert.ok(reason.test(output), output.slice(-9000))
+  for (const reason of reasons) assert.ok(reason.test(output), `${reason}\n${output.slice(-9000)}`)
   assert.deepEqual([await snapshot(), existsSync(join(home, 'orders'))], [before, hadFiles])
 }
 
@@ -69,12 +88,16 @@ before(async () => {
   if (archive === '') return
   hosts = await Hosts.boot(debian(archive), ADDRESSES)
   if (typeof hosts === 'string') return
-  await prepareAnsible(home, hosts, host('app1'))
+  await freshClone(home)
+  await prepareAnsible(home, hosts)
+  await host('db1').do('mkdir /srv/backups')
+  // Debian would now give postgres another user ID on this host than on the others.
+  await host('db2').do('adduser --system --group --no-create-home other')
 })
 
 after(async () => {
   if (typeof hosts !== 'string') await hosts.close()
-  rmSync(home, { recursive: true, force: true })
+  rmSync(folder, { recursive: true, force: true })
 })
 
 /** Declares a test that depends on the tests before it. */
@@ -93,19 +116,68 @@ function story(title: string, act: () => Promise<void>): void {
   })
 }
 
+story('without a package, the playbook says how to build one, and the first command does that', async () => {
+  await refused(INVENTORY, /db1 needs one package, but 0 files match .*Build it with npm run package/)
+  // This runs in the machine's own network, for npm. `--fast` only compresses less.
+  await sh(home, `${PACKAGE.replace('x64', process.arch)} --fast`)
+})
+
+story('if the package is damaged, the playbook fails before it changes anything', async () => {
+  await sh(home, 'head -c 100000 dist/packages/*.deb > cut.deb')
+  await refused(withVariable('matriarch_package', 'cut.deb'), /cut.deb is no package of Matriarch that runs/)
+})
+
 story('if a host is unreachable, the playbook fails before it changes anything', () =>
   refused(INVENTORY.replace('192.0.2.13', '192.0.2.99'), /\[db3\]: UNREACHABLE/),
 )
 
 story('if a host already has a database, the playbook fails before it changes anything', async () => {
   await host('db3').do('mkdir -p /var/lib/postgresql/15/main; echo 15 > /var/lib/postgresql/15/main/PG_VERSION')
-  await refused(INVENTORY, /this host has a database: \/var\/lib\/postgresql\/15\/main/)
-  await host('db3').do('rm -r /var/lib/postgresql')
+  await refused(INVENTORY, /\[db3\]: FAILED/, /this host has a database: \/var\/lib\/postgresql\/15\/main\. To keep it/)
+  await host('db3').do('grep -x 15 /var/lib/postgresql/15/main/PG_VERSION && rm -r /var/lib/postgresql')
+})
+
+story('if a port is closed, the playbook names both hosts and the port before it changes anything', async () => {
+  const [drop, reject] = ['ipproto 6 sport 2380 blackhole', 'to 192.0.2.13 ipproto 6 dport 8008 prohibit']
+  await host('db2').do(`ip rule add ${drop}`)
+  await host('app1').do(`ip rule add ${reject}`)
+  await refused(
+    INVENTORY,
+    /Nothing was changed: db1 cannot reach db2 at 192.0.2.12, TCP port 2380 \(timed out\)\. Open/,
+    /Nothing was changed: app1 cannot reach db3 at 192.0.2.13, TCP port 8008 \(Permission denied\)\. Open/,
+  )
+  await host('db2').do(`ip rule del ${drop}`)
+  await host('app1').do(`ip rule del ${reject}`)
+})
+
+story('if a server cannot write to the backup directory, the playbook fails before it changes anything', async () => {
+  await host('db1').do('mount -t tmpfs tmpfs /srv')
+  await host('db2').do('mount --bind -o ro /srv/backups /srv/backups')
+  await host('db3').do('mount -t tmpfs -o mode=755 tmpfs /srv/backups; echo mine > /srv/backups/kept')
+  await refused(
+    INVENTORY,
+    /Nothing was changed: db1 has no directory \/srv\/backups\. Mount/,
+    /Nothing was changed: postgres cannot write to \/srv\/backups on db2 \(Read-only file system\)\. Mount/,
+    /Nothing was changed: postgres cannot write to \/srv\/backups on db3 \(Permission denied\).* user ID \d+/,
+  )
+  await host('db1').do('umount /srv')
+  for (const name of ['db2', 'db3']) await host(name).do('umount /srv/backups')
+})
+
+story('if a server does not share the backup directory, the playbook fails before it changes anything', async () => {
+  await host('db3').do('mount -t tmpfs tmpfs /srv/backups')
+  await refused(INVENTORY, /Nothing was changed: \/srv\/backups on db3 is not shared with db1, db2\. Mount/)
+  await host('db3').do('umount /srv/backups')
 })
 
 story(
-  'if the package repository is not signed with the configured key, the playbook fails before it changes anything',
-  () => refused(withVariable('matriarch_repository_key', throwawayKey(join(home, 'wrong')).publicFile), /NO_PUBKEY/),
+  'if a package repository is not signed with the configured key, the playbook fails before it changes anything',
+  async () => {
+    await serveRepository(home, host('app1'))
+    const inventory = withVariable('matriarch_repository', 'http://192.0.2.21:8000')
+    const { publicFile } = throwawayKey(join(home, 'wrong'))
+    await refused(withVariable('matriarch_repository_key', publicFile, inventory), /NO_PUBKEY/)
+  },
 )
 
 story(
@@ -117,22 +189,38 @@ story(
   },
 )
 
-story('five commands lead from bare hosts to a tested backup and the first write', async () => {
-  const commands = [
-    `cat > inventory.yml <<'END'\n${INVENTORY}END\n`,
-    PLAYBOOK,
-    ...['3. Set up', '4. Write'].flatMap((step) => stepOf(PAGE, step).join('').trim().split('\n')),
-  ]
-  assert.ok(commands.length <= 5, commands.join('\n'))
-  for (const name of ['db1', 'db2', 'db3']) await host(name).do('! command -v psql && ! command -v matriarch')
-  const startedAt = performance.now()
-  let said = ''
-  for (const command of commands) said += await succeed(command)
-  process.stdout.write(
-    `# five commands took ${Math.round((performance.now() - startedAt) / 1000)} s; the bar is 600 s\n`,
-  )
-  assert.match(said.slice(-3000), /has passed a restore test.*CREATE TABLE/s)
-})
+const VIA = 'host=127.0.0.1 port=6432 user=shop dbname=shop'
+
+story(
+  "three commands and one file lead from a checkout to an application, a tested backup and a drill's report",
+  async () => {
+    assert.equal(COMMANDS.length, 3)
+    assert.doesNotMatch(COMMANDS.join('\n'), /[;&|]/)
+    for (const one of all()) await one.do('! command -v psql && ! command -v matriarch')
+    writeFileSync(join(home, 'inventory.yml'), INVENTORY)
+    const startedAt = performance.now()
+    const [, doctor = '', next = ''] = (await succeed(PLAYBOOK)).split(
+      /^TASK .*Show what (?:doctor found|comes next).*/m,
+    )
+    const report = await succeed(`echo y | ${DRILL}`)
+    process.stdout.write(`# the playbook and the drill took ${Math.round((performance.now() - startedAt) / 1000)} s\n`)
+
+    assert.match(doctor, /"orders: \w+ findings? on db1, db2, db3\."/)
+    assert.doesNotMatch(doctor, /"(ERROR|UNKNOWN) /)
+    for (const text of [VIA, DRILL]) assert.ok(next.includes(`"  ${text}"`), next)
+    const [password = '', job = '', ...examples] = next.match(/\/\S+\.(password|yml|json)\b(?!:)/g) ?? []
+    assert.ok(existsSync(password) && existsSync(job) && examples.length === 2, next)
+    await host('app1').do(`ls ${examples.join(' ')}`)
+    assert.match(report, /Lost commits +0\b/)
+    await host('db1').do('grep -i "</html>" drill.html')
+    assert.match(await host('db1').do('matriarchctl backups'), /\| full .*\| good, /)
+    assert.match(
+      await succeed(`ssh root@192.0.2.21 "psql '${VIA}' -c 'CREATE TABLE orders (id int)'" < ${password}`),
+      /CREATE TABLE/,
+    )
+    await host('db1').do('! grep -r matriarch /etc/apt')
+  },
+)
 
 const PSQL = 'read -r PGPASSWORD; export PGPASSWORD; psql -h 127.0.0.1 -p 6432 -U shop -XAtq -v ON_ERROR_STOP=1'
 const password = (): string => readFileSync(join(home, 'orders/shop.password'), 'utf8').trim()
@@ -163,11 +251,45 @@ async function switchOverUnderWrites(members: number, options = ''): Promise<voi
 
 story('during a switchover the writing application gets no error and loses no row', () => switchOverUnderWrites(3))
 
+story("status, why and a drill work on the application's host, which has no secret of a member", async () => {
+  const app = host('app1')
+  const [commands = ''] = stepOf('docs/routing.md', "## `status`, `why` and `drill` on the application's host")
+  const [status = '', why = '', drill = ''] = commands.split('\n')
+  await until('status has nothing to report', HEAL_MS, async () => (await app.tryTo(status)).status === 0)
+  assert.match(await app.do(status), /^orders: WRITABLE/)
+  assert.match(await app.do(why), /switchover/i)
+  const drilled = app.tryTo(`read -r PGPASSWORD; export PGPASSWORD; ${drill} > said 2>&1`, `${password()}\ny\n`)
+  const asked = await until('the drill asks for the switchover', HEAL_MS, async () => {
+    return /on a member: (matriarchctl .*)/.exec(await app.do('cat said'))?.[1]
+  })
+  assert.equal((await app.tryTo(asked)).status, 1)
+  await host('db1').do(asked)
+  const [outcome, report] = [await drilled, await app.do('cat said')]
+  assert.equal(outcome.status, 0, report)
+  assert.match(report, /Application .*Lost commits +0\b/s)
+
+  const { postgresql, restapi, raft } = parse(await host('db1').do('cat /etc/matriarch/patroni.yml'))
+  const logins = [...Object.values<{ password: string }>(postgresql.authentication), restapi.authentication, raft]
+  const secrets = logins.map((login) => login.password).join('\n')
+  assert.equal((await app.tryTo('grep -rlFf - /etc /root /run /tmp /var/lib /var/log', secrets)).output, '')
+  assert.equal(await app.do('ls /etc/matriarch'), 'ca.crt\nrouter.yml\n')
+  await settled(host('db1'), 3)
+})
+
 story('a second run of the playbook changes nothing on the hosts', async () => {
   const before = await snapshot()
   const recap = (await succeed(PLAYBOOK)).split('PLAY RECAP')[1] ?? ''
   assert.deepEqual(recap.match(/changed=\d+/g), Array(4).fill('changed=0'), recap)
   assert.deepEqual(await snapshot(), before)
+})
+
+story('another backup directory in the inventory does not move the backups, and the playbook says so', async () => {
+  await host('db1').do('install -d -o postgres /srv/other')
+  const settings = await host('db1').do('matriarchctl show-config')
+  const { status, output } = await play(withVariable('matriarch_backups', '/srv/other'))
+  assert.equal(status, 0, output.slice(-9000))
+  assert.ok(output.includes('its backups in another place than /srv/other'), output.slice(-9000))
+  assert.equal(await host('db1').do('matriarchctl show-config; ls -A /srv/other'), settings)
 })
 
 story(
@@ -183,7 +305,7 @@ story(
   },
 )
 
-story("no secret is in Ansible's output with -vvv and --diff, or in a log of the hosts", async () => {
+story("no secret is in Ansible's output with -vvv and --diff, a log of the hosts or a process list", async () => {
   const files = await Promise.all(
     all().map((one) => one.tryTo('cat /etc/matriarch/*.{yml,key} /etc/pgbouncer/userlist.txt')),
   )
@@ -194,8 +316,9 @@ story("no secret is in Ansible's output with -vvv and --diff, or in a log of the
   // The 13 secrets are six passwords of the cluster, five private keys, the application's password and its SCRAM secret.
   assert.equal(secrets.length, 13)
   const logs = await Promise.all(all().map((one) => one.tryTo('journalctl -o cat; cat /var/log/postgresql/*')))
-  const everything = log + logs.map(({ output }) => output).join('')
+  const everything = [log, ...processes, ...logs.map(({ output }) => output)].join('\n')
   assert.match(log, /ESTABLISH SSH CONNECTION/)
+  assert.ok([...processes].some((one) => one.includes('backups\0--setup')))
   // `H4sIA` is how a .tar.gz file begins in Base64.
   assert.deepEqual(
     [...secrets, 'PRIVATE KEY', 'H4sIA'].filter((secret) => everything.includes(secret)),

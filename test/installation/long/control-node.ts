@@ -1,7 +1,7 @@
 // Ansible's control node: a working directory on this machine, and the network of one host.
 import { execFileSync } from 'node:child_process'
 import { cpSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs'
-import { join } from 'node:path'
+import { basename, join } from 'node:path'
 import type { DebianHost, Hosts, Outcome } from '../hosts.ts'
 import { signedAptRepository } from '../signed-repository.ts'
 
@@ -10,8 +10,7 @@ const COMMAND_MS = 900_000
 
 /** Puts `ssh` and `ansible-playbook` on the PATH, with this test's key and none of the user's settings. */
 function prepareControlNode(home: string): void {
-  cpSync('ansible', join(home, 'ansible'), { recursive: true })
-  mkdirSync(join(home, 'bin'))
+  mkdirSync(join(home, 'bin'), { recursive: true })
   execFileSync('ssh-keygen', ['-q', '-t', 'ed25519', '-N', '', '-f', join(home, 'id')])
   const options = `-F /dev/null -i ${home}/id -o UserKnownHostsFile=${home}/known -o StrictHostKeyChecking=accept-new -o LogLevel=error -o ControlPersist=10s`
   for (const name of ['ssh', 'sftp'])
@@ -20,8 +19,13 @@ function prepareControlNode(home: string): void {
   writeFileSync(join(home, 'bin/ansible-playbook'), playbook, { mode: 0o755 })
 }
 
-/** @param server has the address 192.0.2.21, and serves the apt repository */
-export async function prepareAnsible(home: string, hosts: Hosts, server: DebianHost): Promise<void> {
+/** Gives the control node what the playbook uses of a checkout in which the package has been built. */
+export function layCheckout(home: string): void {
+  cpSync('ansible', join(home, 'ansible'), { recursive: true })
+  cpSync(deb, join(home, 'dist/packages', basename(deb)))
+}
+
+export async function prepareAnsible(home: string, hosts: Hosts): Promise<void> {
   prepareControlNode(home)
   for (const one of hosts.all)
     await one.do('mkdir -p .ssh; cat > .ssh/authorized_keys', readFileSync(join(home, 'id.pub')))
@@ -29,6 +33,10 @@ export async function prepareAnsible(home: string, hosts: Hosts, server: DebianH
   for (const one of hosts.all) await one.do('rm -f /etc/apt/apt.conf.d/99mmdebstrap')
   // Debian has no sudo if it was installed with a root password.
   for (const one of hosts.all) await one.do('rm -f /usr/bin/sudo')
+}
+
+/** @param server has the address 192.0.2.21 */
+export async function serveRepository(home: string, server: DebianHost): Promise<void> {
   const repository = signedAptRepository(join(home, 'signing'), [deb], 'http://192.0.2.21:8000')
   cpSync(join(repository, 'matriarch.asc'), join(home, 'matriarch.asc'))
   cpSync(repository, server.pathFromOutside('/opt/repository'), { recursive: true })

@@ -1,5 +1,5 @@
 ---
-# One unreachable host, a new server that has a database, or a wrong signature or certificate ends the run for all hosts.
+# What is wrong with one host ends the run for all of them.
 - name: Check all hosts before any of them changes
   ansible.builtin.import_tasks: check.yml
   check_mode: false
@@ -62,3 +62,12 @@
     - name: Set up PgBouncer and the router
       ansible.builtin.include_tasks: router.yml
       when: matriarch_is_router
+
+    # This moves the leader, so it comes after the steps that need to know it.
+    - name: Set up the backups
+      ansible.builtin.include_tasks: backups.yml
+      when: matriarch_has_backups and inventory_hostname == matriarch_server_names[0]
+
+    - name: Check the cluster, and say how to use it
+      ansible.builtin.include_tasks: finish.yml
+      when: inventory_hostname == matriarch_server_names[0]

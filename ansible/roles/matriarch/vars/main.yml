@@ -8,6 +8,12 @@ matriarch_files_dir: "{{ [inventory_dir, matriarch_files] | path_join }}"
 matriarch_pending_dir: "{{ matriarch_files_dir }}/.pending/{{ inventory_hostname }}"
 matriarch_ca_dir: "{{ [inventory_dir, matriarch_ca or matriarch_standby_of or matriarch_files] | path_join }}"
 matriarch_key_file: "{{ [inventory_dir, matriarch_repository_key] | path_join }}"
+matriarch_package_files: "{{ query('ansible.builtin.fileglob', [inventory_dir, matriarch_package] | path_join) }}"
+matriarch_needs_package_file: "{{ matriarch_repository is not defined and not matriarch_facts.has_package }}"
+
+# Routers do not use the last port, which is Raft's.
+matriarch_ports: [5432, 8008, 2380]
+matriarch_listener: matriarch-port-check.service
 
 # In the memory of the host that runs init or member, and only while they run.
 matriarch_scratch: /run/matriarch-ansible
@@ -31,6 +37,23 @@ matriarch_admit_command: "{{ ['matriarchctl', 'admit-site'] + matriarch_hosts | 
 
 # What the first cluster's routers need to know of the second site. The run for the second site leaves it for the runs of both.
 matriarch_partner_file: "{{ [inventory_dir, matriarch_standby_of or matriarch_files, 'router-partner.json'] | path_join }}"
+
+matriarch_has_backups: "{{ matriarch_is_server and matriarch_backups != '' }}"
+matriarch_backup_dir: "{{ matriarch_backups | regex_replace('/+$', '') }}"
+matriarch_backup_place: "{{ matriarch_present_backups.stdout_lines | last }}"
+matriarch_backup_check: >-
+  {{ ([matriarch_backup_dir, matriarch_uid, matriarch_cluster, inventory_hostname] + matriarch_server_names) | map('quote') | join(' ') }}
+matriarch_marks: "{{ matriarch_server_names | map('extract', hostvars, ['matriarch_marked', 'stdout_lines']) | flatten | select | list }}"
+
+# A shared directory needs the same user ID on all servers, but Debian gives postgres the first one that is free on each. So the playbook chooses:
+# the ID that postgres has on a server, or else that of the directory's owner, or else a system ID that is free everywhere.
+matriarch_server_facts: "{{ matriarch_server_names | map('extract', hostvars, 'matriarch_facts') | list }}"
+matriarch_taken_uids: "{{ matriarch_server_facts | map(attribute='uids') | flatten }}"
+matriarch_taken_gids: "{{ matriarch_server_facts | map(attribute='gids') | flatten }}"
+matriarch_uid: >-
+  {{ (matriarch_server_facts | map(attribute='postgres_uids') | flatten
+      + matriarch_server_facts | map(attribute='backup_owners') | flatten | reject('in', matriarch_taken_uids) | list
+      + range(500, 900) | reject('in', matriarch_taken_uids + matriarch_taken_gids) | list) | first }}
 
 matriarch_leader_roles: [Leader, Standby Leader]
 matriarch_leader: >-
