@@ -1,3 +1,4 @@
+import { withDistance } from '../../cluster/distance.ts'
 import type { Heartbeat, PeerLeaseAnswer, Voter, VoterRequest } from '../../cluster/keys/peer-lease.ts'
 import { memberNamed } from '../../cluster/keys/view.ts'
 import { elapsedMs, type Instant, LONG_AGO, later } from '../../cluster/time.ts'
@@ -23,7 +24,7 @@ const NOTICE_MS = 250
 const LEAVING_REPEAT_MS = 50
 /** A voter checks at this interval whether its last look at the guard's session has ended. */
 const LOOK_POLL_MS = 25
-/** The voter prepares for the leader race this long before its promise ends. */
+/** The voter prepares for the leader race this long before its promise ends, if the other voters are near. */
 const AHEAD_MS = 150
 /** After this share of the timeout, two heartbeats in a row are missing. */
 const SILENT_SHARE = 0.45
@@ -127,7 +128,8 @@ export class ReplicaSide {
   /** Waits for the outcome of a running revocation of the leader key. A race that began without it would wait for the silent primary. */
   async awaitOutcome(): Promise<void> {
     const vote = this.#vote
-    if (vote && vote.ticket !== this.#revoked && this.#mayBeRevokedNow(vote)) await this.#notice.sleep(NOTICE_MS)
+    if (vote && vote.ticket !== this.#revoked && this.#mayBeRevokedNow(vote))
+      await this.#notice.sleep(withDistance(NOTICE_MS, 'message', this.#c.peers))
   }
 
   #mayBeRevokedNow(vote: Vote): boolean {
@@ -185,7 +187,7 @@ export class ReplicaSide {
       if (this.#echoWatch?.mayHoldLease(vote)) this.#keepTrying(vote)
       const silentAtMs = -vote.timeoutMs * (1 - SILENT_SHARE)
       if (overdueMs >= silentAtMs && !this.#fenceCheck) this.#beginCheck(vote)
-      const nextMs = overdueMs < silentAtMs ? silentAtMs : -AHEAD_MS
+      const nextMs = overdueMs < silentAtMs ? silentAtMs : -this.#aheadMs(vote)
       if (overdueMs < nextMs) await clock.sleep(Math.ceil(nextMs - overdueMs), signal)
       else if (overdueMs < 0) {
         this.#prepareRace(vote, vote.heartbeat)
@@ -224,12 +226,17 @@ export class ReplicaSide {
   }
 
   /** Opens the connections that the consents and the leader race use. A TLS handshake costs more than their questions. */
-  #prepareRace({ ticket }: Vote, { voters }: Heartbeat): void {
+  #prepareRace(vote: Vote, { voters }: Heartbeat): void {
     const { clock, signal, peers } = this.#c
     const others = voters
-      .filter((voter) => voter.ticket !== ticket && !isWitness(voter))
+      .filter((voter) => voter.ticket !== vote.ticket && !isWitness(voter))
       .map(({ name, url }) => ({ name, apiUrl: url }))
-    void withBudget(clock, AHEAD_MS, signal, (budget) => peers.statuses(others, budget))
+    void withBudget(clock, this.#aheadMs(vote), signal, (budget) => peers.statuses(others, budget))
+  }
+
+  /** From the preparation on, `#watch` sleeps until the promise ends. The cap wakes it in time to check a silence that begins meanwhile. */
+  #aheadMs({ timeoutMs }: Vote): number {
+    return Math.min(withDistance(AHEAD_MS, 'request', this.#c.peers), timeoutMs * SILENT_SHARE)
   }
 
   #leftToRevokeMs({ revocableFrom }: Vote): number {
