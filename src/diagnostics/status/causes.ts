@@ -50,7 +50,7 @@ const CAUSES: Readonly<Partial<Record<StatusCode, Causes>>> = {
     own: ['cannot_start', ...CANNOT_RUN, 'crash_loop', 'processes_hang', 'shutdown_waits', 'way_back', 'upgrade_stuck'],
   },
   cannot_start: { own: [...CANNOT_RUN, 'disk_stalled', 'processes_hang'] },
-  crash_loop: { own: ['disk_full'] },
+  crash_loop: { own: ['disk_full', 'cannot_start'] },
   cannot_reach_leader: { own: ['disk_full', 'disk_stalled', 'cannot_rewind'] },
   no_answer: {
     own: [
