@@ -586,6 +586,19 @@ test('Writable is unknown while the leader does not answer, whatever its member 
   )
 })
 
+test('a primary that takes writes after its lock has expired and its pod was evicted makes the cluster Degraded', async (t) => {
+  const { objects } = members(t)
+  const topology = [{ name: 'shop-1', role: 'replica', state: 'streaming', lag: 0 }]
+  t.mock.method(MatriarchClient.prototype, 'cluster', async () => ({ members: topology }))
+  const endpoints = { metadata: { name: 'shop' }, subsets: [{ addresses: [{ ip: '127.0.0.1' }] }] }
+  const phaseWith = async (code: string): Promise<string | undefined> => {
+    reports(t, { verdict: { code, sentence: 'their words' } })
+    return /"phase":"(\w+)"/.exec(await site(INVALID, { ...objects, 'endpoints/shop': endpoints }).writesOfLook())?.[1]
+  }
+  assert.equal(await phaseWith('writable-without-store'), 'Degraded')
+  assert.equal(await phaseWith('not-known'), 'Unavailable')
+})
+
 test("a primary that is missing from its Service's endpoints is not Writable", async (t) => {
   const { objects } = members(t)
   reports(t, WRITABLE)

@@ -141,9 +141,10 @@ type MemberFacts = Pick<StatusFacts, 'members' | 'step' | 'restarts' | 'failover
 function memberFields({ members, step, restarts, verdict }: MemberFacts, wanted: number): JsonObject {
   const leader = members?.find(({ isLeader }) => isLeader)
   const healthy = members?.filter(({ isHealthy }) => isHealthy).length ?? 0
-  const serves = leader?.isHealthy && verdict?.writes !== 'no'
+  // In failsafe mode or in a pause, a primary takes writes although no member has the lock.
+  const serves = verdict?.writes === 'yes' || (leader?.isHealthy && verdict?.writes !== 'no')
   // The member key of a lost leader says "running" until the failover.
-  const isWhole = healthy >= wanted && !(verdict?.writes === 'unknown' && leader?.isOutOfReach)
+  const isWhole = healthy >= wanted && leader && !(verdict?.writes === 'unknown' && leader.isOutOfReach)
   return {
     phase: wanted === 0 ? 'Stopped' : !serves ? 'Unavailable' : isWhole ? 'Healthy' : 'Degraded',
     currentPrimary: leader?.name ?? null,
