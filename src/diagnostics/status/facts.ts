@@ -159,5 +159,3 @@ export function successors({ candidates, members }: ClusterFacts): readonly stri
     .sort((a, b) => Number(a.yields ?? false) - Number(b.yields ?? false))
     .map(({ member }) => member)
 }
-
-export const dcsObstacle = lockObstacle

@@ -226,6 +226,15 @@ test('whether a member could take over is unknown if that member, or a voter tha
   assert.deepEqual(cells(false, 2), ['yes', 'yes', own])
 })
 
+test('whether a member could take over is unknown if no member reaches the DCS', () => {
+  const cutOff = { dashboard: { holds_lock: false, store_heard_ms_ago: 60_000, store_silent: true } }
+  const { members } = seen({
+    servers: THREE,
+    says: { n1: { dashboard: { ...cutOff.dashboard, holds_lock: true } }, n2: cutOff, n3: cutOff },
+  })
+  assert.deepEqual(new Set(members.slice(1).map(takeoverCell)), new Set(['unknown: it does not reach the DCS']))
+})
+
 test('whether a member could take over is unknown if its postmaster is suspended or its disk is full', () => {
   const cell = (n2: JsonObject): string | undefined =>
     seen({ servers: THREE, says: { n2 } }).members.map(takeoverCell)[1]

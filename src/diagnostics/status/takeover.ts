@@ -7,12 +7,12 @@ import type { Prospect } from '../../ports/insight.ts'
 import { verdictWords } from '../incidents/step-words.ts'
 import {
   type ClusterFacts,
-  dcsObstacle,
   followsHistory,
   hasDiverged,
   heardMembers,
   hearsStore,
   leaderOf,
+  lockObstacle,
   slotWords,
   successors,
 } from './facts.ts'
@@ -82,9 +82,8 @@ function whyUnknown(facts: ClusterFacts, { member, verdict }: Prospect): string 
  * for the lock, and in quorum mode the voters need it to follow the winner.
  */
 function whoLacksDcs(facts: ClusterFacts, member: string): string | null {
-  if (!hearsStore(facts)) return null
   if (!hearsStore(facts, member)) return 'it does not reach the DCS'
-  if (syncMode(facts.settings) !== 'quorum') return null
+  if (!hearsStore(facts) || syncMode(facts.settings) !== 'quorum') return null
   const { sync } = facts.view
   const voters = heardMembers(facts).filter(({ name }) => name !== member && isVoter(sync, name))
   const cutOff = voters.map(({ name }) => name).filter((name) => !hearsStore(facts, name))
@@ -121,7 +120,7 @@ export function candidateWords(facts: ClusterFacts, { member, verdict, detail, b
   const words = unfit?.isSure
     ? `${unfit.words}, and is a last resort`
     : `${verdictWords({ verdict })}${slots ? `, but ${slots}` : ''}`
-  if (verdict === 'fit') return dcsObstacle(members, member) ?? words
+  if (verdict === 'fit') return lockObstacle(members, member) ?? words
   const report = members.find(({ name }) => name === member)?.report
   if (verdict !== 'unreachable' || !report) return verdictWords({ verdict, ...detail })
   return report.state === 'unknown' ? 'cannot query its PostgreSQL' : 'has no running PostgreSQL'
