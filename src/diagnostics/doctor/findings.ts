@@ -73,6 +73,7 @@ export function findingsOf(facts: DoctorFacts): readonly Finding[] {
   // Whether a problem from `status` would repeat a finding, and so is left out. The problems of a member that does not answer are normally left out
   // too. They are kept while clients cannot write, because one of them may say how to end the outage.
   const isTold = ({ member, reason, text }: Problem): boolean =>
+    (reason === 'login_refused' && found.some(({ code }) => code === 'replication_login')) ||
     found.some((one) => one.text === text || (one.code === 'no_backup' && reason === 'site_without_backups')) ||
     (outage ? text === state.verdict.sentence : state.members.some(({ name, answers }) => name === member && !answers))
   return [...(outage ? [outage] : []), ...found, ...state.problems.filter((one) => !isTold(one)).map(fromStatus)].sort(
