@@ -1,11 +1,11 @@
 // The PostgreSQL side of the lease guard's echoes (docs/development/peer-lease.md). The guard has no TLS and no SCRAM, so it speaks through psql.
 import { spawn } from 'node:child_process'
 import { randomUUID } from 'node:crypto'
+import type { Readable, Writable } from 'node:stream'
 import { childEnvironment, UNTRANSLATED } from '../../cluster/connections/child-environment.ts'
 import type { Member } from '../../cluster/keys/member.ts'
 import type { EchoSession } from '../../cluster/keys/peer-lease.ts'
 import { inOneLine } from '../../cluster/text/values.ts'
-import type { EchoClient } from '../../fence/echoes.ts'
 import { inTime } from '../../ports/clock.ts'
 import type { EchoLook } from '../../ports/peer-lease.ts'
 import { raiseAutogroup } from '../../system/priority.ts'
@@ -26,6 +26,14 @@ const LOOK = `SELECT CASE WHEN application_name = $2 THEN extract(epoch FROM sta
   FROM pg_catalog.pg_stat_get_activity($1)`
 const TERMINATE = `SELECT pg_catalog.pg_terminate_backend(pid) FROM pg_catalog.pg_stat_get_activity($1) WHERE application_name = $2`
 
+/** A psql that has logged in, with its standard input and output. */
+export interface Psql {
+  readonly session: EchoSession
+  readonly statements: Writable
+  readonly answers: Readable
+  kill(): void
+}
+
 export class GuardSessions {
   readonly #context: Context
   readonly #sql: Pick<SqlSessions, 'query' | 'serverVersion'>
@@ -36,7 +44,7 @@ export class GuardSessions {
   }
 
   /** Logs in as the rewind user, whom every member must admit already. A replication login would take a WAL sender. */
-  async logIn(member: Member): Promise<EchoClient | string> {
+  async logIn(member: Member): Promise<Psql | string> {
     const config = this.#context.config()
     const keywords = upstreamKeywords({ kind: 'member', member }, rewindUser(config), config)
     if (!keywords) return 'it has no address for PostgreSQL'
@@ -64,11 +72,7 @@ export class GuardSessions {
   }
 
   /** This psql keeps the agent's priority, and outlives it. Without a terminal it exits at an error, and never reconnects. */
-  async #startPsql(
-    name: string,
-    conninfo: string,
-    env: Readonly<Record<string, string>>,
-  ): Promise<EchoClient | string> {
+  async #startPsql(name: string, conninfo: string, env: Readonly<Record<string, string>>): Promise<Psql | string> {
     const { commands, clock } = this.#context
     const args = ['-XAtqw', '-v', 'ON_ERROR_STOP=1', '-c', 'SELECT pg_catalog.pg_backend_pid()', '-f', '-', conninfo]
     const psql = spawn(commands.path('psql'), args, { detached: true, env: childEnvironment(process.env, env) })
