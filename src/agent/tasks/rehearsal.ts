@@ -73,7 +73,8 @@ export class Rehearsal {
   /** Tries the login to one member, or to all, whatever its backoff. */
   async afresh(member?: string): Promise<readonly RehearsedLogin[]> {
     const isAsked = (name: string): boolean => name === (member ?? name)
-    await Promise.all(this.#currentPeers().map((peer) => (isAsked(peer.member.name) ? this.#try(peer) : null)))
+    const asked = this.#currentPeers().filter((peer) => isAsked(peer.member.name))
+    await Promise.all(asked.map((peer) => this.#try(peer)))
     return this.logins.filter((one) => isAsked(one.member))
   }
 
