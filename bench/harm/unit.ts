@@ -39,8 +39,8 @@ export function unitOf(text: string): Unit {
     launcher.push(
       'setpriv',
       '--securebits=+no_setuid_fixup',
-      `--inh-caps=${capabilities}`,
-      `--ambient-caps=${capabilities}`,
+      `--inh-caps=${capabilities.join()}`,
+      `--ambient-caps=${capabilities.join()}`,
     )
   const restart = /^RestartSec=(.*)$/m.exec(service)?.[1] ?? '100ms'
   const [, amount, unit] = /^([\d.]+)(ms|s)?$/.exec(restart) ?? []

@@ -24,6 +24,8 @@ const COSTS: readonly (readonly [patterns: readonly string[], Partial<Cost>])[] 
   [['installation:**/kernel'], { cpus: ALONE, seconds: 1300 }],
   // On a busy machine the members answer each other late, and rightly warn of that.
   [['acceptance:**/long/quiet'], { cpus: ALONE, seconds: 120 }],
+  // Each case waits for a rehearsal, which comes once a minute.
+  [['acceptance:**/long/rehearsal'], { seconds: 800 }],
   // These tests make network namespaces or mounts, or boot whole hosts.
   [
     [

@@ -71,9 +71,9 @@ export function wordInOutage(): Promise<string> {
 /** Drains the node of the leader, and then that of the new synchronous standby. @returns each status that the cluster had meanwhile */
 export async function wordsInDrains(): Promise<readonly string[]> {
   const seen = new Set<string>()
-  let isOver = false
+  const over = new AbortController()
   const watching = (async () => {
-    for (; !isOver; await sleep(100)) seen.add((await shop.read()).status?.PostgresClusterStatus ?? '')
+    for (; !over.signal.aborted; await sleep(100)) seen.add((await shop.read()).status?.PostgresClusterStatus ?? '')
   })()
   try {
     for (const role of ['leader', 'sync_standby']) {
@@ -87,7 +87,7 @@ export async function wordsInDrains(): Promise<readonly string[]> {
       await run(`uncordon ${node}`)
     }
   } finally {
-    isOver = true
+    over.abort()
     await watching
   }
   return [...seen].sort()

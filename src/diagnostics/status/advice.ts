@@ -176,7 +176,9 @@ function wayForError({ code, text }: MemberProblem, facts: ClusterFacts, member:
 }
 
 function isUnknownFatal({ code, text }: MemberProblem): boolean {
-  return /^PostgreSQL does not start/.test(text) && knownRemedy(code, text) === null && laterSentences(text) === null
+  return (
+    text.startsWith('PostgreSQL does not start') && knownRemedy(code, text) === null && laterSentences(text) === null
+  )
 }
 
 function remedyOf({ code, text }: MemberProblem, { isOnKubernetes }: Place): string | null {

@@ -11,12 +11,12 @@ import { startWay } from './advice.ts'
 import { commandLine } from './command-line.ts'
 import {
   type ClusterFacts,
-  lockObstacle,
   type HeardMember,
   hasNoData,
   heardMembers,
   hearsStore,
   isMisaddressed,
+  lockObstacle,
 } from './facts.ts'
 import { sharedProblem } from './outsiders.ts'
 import { candidateWords } from './takeover.ts'

@@ -137,7 +137,7 @@ test('a host or a server that is lost during the grace is replaced within 3 s', 
           await replaced(stage, leader, 3000)
         },
         {},
-        `${afterMs} ${lose}`,
+        `${afterMs} ${String(lose)}`,
       )
 })
 
