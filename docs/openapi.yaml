@@ -4326,6 +4326,7 @@ components:
             store_silent: {type: boolean, description: The DCS has stopped answering while this member was watched}
             action: {type: [string, 'null']}
             upstream: {type: [string, 'null']}
+            server_log: {type: string, description: The file that PostgreSQL's logging collector writes}
             round_trips_ms: {type: object, additionalProperties: {type: number}, description: The measured round trip to each other member}
             stuck_ms: {type: number, description: The time for which no commit has completed}
             suspended: {type: boolean, description: Its postmaster was stopped by a signal and takes no new connections}

@@ -467,6 +467,8 @@ export interface MemberReport {
     readonly store_silent?: boolean
     readonly action?: string | null
     readonly upstream?: string | null
+    /** The file that PostgreSQL's logging collector writes */
+    readonly server_log?: string
     /** The measured round trip to each other member */
     readonly round_trips_ms?: Readonly<Record<string, number>>
     /** The time for which no commit has completed */
