@@ -206,7 +206,9 @@ async function whyNoWrites(
   if (!isWritable) return published ?? 'GET /leader?writable=true fails there'
   // The health check passes for the first seconds in which commits wait.
   const senders = new Fields(said).list('replication', (sender) => sender.text('sync_state'))
-  return awaitsStandby && !senders.some((syncState) => syncState === 'sync' || syncState === 'quorum') ? NO_STANDBY : null
+  return awaitsStandby && !senders.some((syncState) => syncState === 'sync' || syncState === 'quorum')
+    ? NO_STANDBY
+    : null
 }
 
 function commitsNeedStandby(view: ClusterView, settings: ClusterSettings): boolean {
