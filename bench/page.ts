@@ -77,6 +77,7 @@ Every run is in [failover.jsonl](failover.jsonl). A cell counts the runs of the 
 | --- | --- |
 | \`crash\` | The postmaster gets SIGKILL. |
 | \`host-silent\`, \`standby-silent\` | The host is unplugged and its processes are killed, so it sends neither an answer nor a reset. Its agent starts again when commits have resumed, and "streams again" counts from then. |
+| \`hosts-in-a-row\` | The primary's host goes silent again and again, each time 0 to 10 s after the cluster has healed. |
 | \`agent-killed\` | The agent gets SIGKILL, and is not started again until another member commits. |
 | \`partition\` | The primary reaches neither its standbys nor the DCS, but its clients reach it. |
 | \`disk-hung\` | \`fsfreeze\` blocks the writes to the primary's disk, which also holds its Raft log, until commits resume or for ${HANG_MS / 1000} s. Each run is the first stall in 10 minutes. |
