@@ -1,7 +1,7 @@
 import { dirname, join } from 'node:path'
+import type { ControlGroup } from '../../test/harness/control-group.ts'
 import type { Member } from '../../test/harness/member.ts'
 import { command } from '../../test/harness/shell.ts'
-import type { ControlGroup } from '../control-group.ts'
 
 const READ_BYTES_A_SECOND = 125e6
 

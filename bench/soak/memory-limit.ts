@@ -1,4 +1,4 @@
-import { ControlGroup } from '../control-group.ts'
+import { ControlGroup } from '../../test/harness/control-group.ts'
 
 /**
  * Limits the memory of these processes and their future children, including the page cache that they fill. Memory that they have

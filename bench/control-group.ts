@@ -1,1 +1,0 @@
-export { ControlGroup } from '../test/harness/control-group.ts'
