@@ -43,7 +43,7 @@ export class GuardSessions {
     this.#sql = sql
   }
 
-  /** Logs in as the rewind user, whom every member must admit already. A replication login would take a WAL sender. */
+  /** Every member must already admit the rewind user, so this logs in as that user. A replication login would take a WAL sender. */
   async logIn(member: Member): Promise<Psql | string> {
     const config = this.#context.config()
     const keywords = upstreamKeywords({ kind: 'member', member }, rewindUser(config), config)

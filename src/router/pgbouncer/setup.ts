@@ -67,7 +67,7 @@ export interface ServiceUser {
 const ASK_MS = 10_000
 
 /**
- * Asks systemd as whom the packaged PgBouncer runs: Debian's package chooses `postgres`, and Red Hat's `pgbouncer`.
+ * Asks systemd for the user of the packaged PgBouncer: Debian's package chooses `postgres`, and Red Hat's `pgbouncer`.
  * @returns `null` if that is unknown, as without systemd or for another `pgbouncer.ini`
  */
 async function serviceUser(main: string): Promise<ServiceUser | null> {
