@@ -1,5 +1,5 @@
 // Follows "Passwords in files" and "Change passwords" of docs/security.md on the quick start's cluster, while an application writes through
-// PgBouncer and the router.
+// PgBouncer and the router. The passwords reach the hosts only on standard input, so any other place that has one is the product's doing.
 import assert from 'node:assert/strict'
 import { randomUUID } from 'node:crypto'
 import { readFileSync } from 'node:fs'
@@ -22,11 +22,17 @@ const ROLES = ['postgres', 'replicator', 'rewind_user']
 const LOGINS = [...ROLES, 'admin', 'router']
 const PSQL = 'cd /; sudo -u postgres psql -XAt -v ON_ERROR_STOP=1'
 const AS_APPLICATION = 'PGPASSWORD=shop psql "host=127.0.0.1 port=6432 user=shop dbname=shop" -XAtq -v ON_ERROR_STOP=1'
+/** Keeps the arguments and the environment of all processes, twice a second. */
+const SAMPLER = 'while :; do cat /proc/[0-9]*/{cmdline,environ} 2> /dev/null; sleep 0.5; done > /run/processes'
 
 let hosts: Hosts
 let reason = ''
+/** What the application has logged in the failover. It may see no other error. */
+let errorsOfFailover = ''
 /** The present passwords, by the names of their files. */
 const passwords = new Map<string, string>()
+/** Every password that the cluster has had, also as a header of HTTP basic authentication has it. */
+const planted = new Set<string>()
 
 const servers = (): readonly DebianHost[] => Object.keys(SERVERS).map((name) => hosts.get(name))
 const app = (): DebianHost => hosts.get('app')
@@ -74,6 +80,7 @@ before(async () => {
   const insert = `${AS_APPLICATION} -c 'INSERT INTO written DEFAULT VALUES RETURNING id'`
   await app().do('touch acknowledged')
   await background(app(), 'writer', `while :; do ${insert} >> acknowledged; sleep 0.2; done`)
+  for (const one of hosts.all) await background(one, 'sampler', SAMPLER)
 })
 
 after(() => hosts?.close())
@@ -93,7 +100,7 @@ async function assertUnharmed(): Promise<void> {
     return (await leader.do('pgrep -xc psql')) === '2\n'
   })
   await commits()
-  assert.equal(await app().do('cat writer.log'), '')
+  assert.equal(await app().do('cat writer.log'), errorsOfFailover)
 }
 
 /**
@@ -102,6 +109,7 @@ async function assertUnharmed(): Promise<void> {
  */
 async function store(name: string, password: string): Promise<void> {
   passwords.set(name, password)
+  for (const form of [password, btoa(`${name}:${password}`)]) planted.add(form)
   const write = (path: string): string => `cat > ${path} && chown postgres ${path} && chmod 400 ${path}`
   const renamed = `${write('new')} && mv new ${name}`
   const linked = `next=$(mktemp -d ..XXXX); chmod 755 $next; [ ! -e ..data ] || cp -a ..data/. $next; ${write(`$next/${name}`)}
@@ -216,4 +224,74 @@ story('all passwords change by the steps of the manual, and the application sees
   await assertRouterHolds()
   await restartInPause(() => store('raft', newPassword()))
   await assertUnharmed()
+})
+
+story('a failover works afterwards, the old primary rejoins, and no acknowledged row is lost', async () => {
+  const old = await primary()
+  const [other = old] = servers().filter((one) => one !== old)
+  await old.do('ip link set eth0 down')
+  await until('another member leads', HEAL_MS, async () => {
+    const [, leader = old.name] = /\| (\w+) .*Leader +\| running/.exec(await other.do('matriarchctl list')) ?? []
+    return leader !== old.name
+  })
+  await commits()
+  await old.do('ip link set eth0 up')
+  assert.notEqual(await settled(other, 3), old.name)
+  errorsOfFailover = await app().do('cat writer.log')
+  const ids = await acknowledged()
+  const rows = new Set((await app().do(AS_APPLICATION, 'TABLE written')).split('\n'))
+  assert.deepEqual(
+    ids.filter((id) => !rows.has(id)),
+    [],
+  )
+})
+
+story("status and why work with the router's file for a user who cannot read its password", async () => {
+  await app().do(
+    `install -m 644 ${ROUTER_FILE} /tmp/router.yml; chmod 644 /etc/matriarch/ca.crt; chmod 755 /etc/matriarch`,
+  )
+  const ctl = 'cd /; sudo -u nobody matriarchctl -c /tmp/router.yml'
+  assert.match((await app().tryTo(`${ctl} status`)).output, /^orders: WRITABLE/)
+  assert.match(await app().do(`${ctl} why`), /^Now: db\d leads/)
+})
+
+story('no password is on a disk, or in a log, the process list, the DCS or a support bundle', async () => {
+  // Each half of a password is looked for, so that an escaped one is found too.
+  const patterns = [...planted].flatMap((one) => one.split(' ')).filter((part) => part.length > 20)
+  for (const one of hosts.all) {
+    await one.do('cat > /run/planted', patterns.join('\n'))
+    await one.do('journalctl --all > /run/journal.txt')
+    const search = async (paths: string): Promise<string> =>
+      (await one.tryTo(`grep -rslFf /run/planted ${paths}`)).output
+    assert.notEqual(await search('/run/secrets'), '', 'the search finds a password where there is one')
+    if (one !== app()) {
+      // The Raft log under /var holds the keys of the DCS as plain text.
+      await one.do('grep -rq fast_failover_agent_grace /var/lib/matriarch/raft')
+      await one.do('matriarchctl report -o r.tar.gz && tar -xf r.tar.gz --one-top-level && grep -rq password_file r')
+    }
+    assert.equal(await search('/run/journal.txt /run/processes /etc /home /opt /root /tmp /var'), '', one.name)
+  }
+  const guards = await onServers('grep -ac "application_name=.*guard" /run/processes || true')
+  assert.ok(
+    guards.some((count) => Number(count) > 0),
+    "the samples have the guard's psql sessions",
+  )
+})
+
+story("the passwords also come from systemd's credentials, and change with a restart in a pause", async () => {
+  // systemd hands credentials over by a mount, which has to propagate. On a real host systemd makes all mounts shared, but not in a container.
+  for (const one of hosts.all) await one.do('mount --make-shared /run')
+  const useCredentials = (host: DebianHost, unit: string, file: string): Promise<string> =>
+    host.do(`set -e; mkdir /etc/systemd/system/${unit}.d; cd /run/secrets
+      { echo [Service]; for name in *; do echo LoadCredential=$name:$PWD/$name; done; } > /etc/systemd/system/${unit}.d/secrets.conf
+      systemctl daemon-reload; sed -i 's|/run/secrets/|/run/credentials/${unit}/|' ${file}`)
+  await restartInPause(() => Promise.all(servers().map((one) => useCredentials(one, 'matriarch.service', FILE))))
+  await useCredentials(app(), 'matriarch-router.service', ROUTER_FILE)
+  await app().do('systemctl restart matriarch-router')
+  await assertUnharmed()
+  await changeFilesAndRoles()
+  await restartInPause(() => store('raft', newPassword()))
+  await app().do('systemctl restart matriarch-router')
+  await assertUnharmed()
+  await assertRolesChanged()
 })
