@@ -14,7 +14,8 @@ import { isOnDeadTimeline } from '../ha/promotion/dead-timeline.ts'
 import { reinitialize } from '../ha/requests/reinitialize.ts'
 import { beginRestart, restartObjections } from '../ha/requests/restart.ts'
 import { planRestart } from '../ha/requests/scheduled-restart.ts'
-import { loadView } from '../ha/view-loading.ts'
+import { checkSuccessors } from '../ha/requests/successor-check.ts'
+import { loadView, newCycle } from '../ha/view-loading.ts'
 import { decided, type Ha, saw } from '../ha/world.ts'
 import type { CoordinatorApi } from '../ports/citus.ts'
 import { aborted, withBudget } from '../ports/clock.ts'
@@ -113,6 +114,7 @@ export function createControl(parts: ControlParts): AgentControl {
       if (because !== null) decided(ha, 'refuse request', { because, leader, candidate })
       return because
     },
+    checkSuccessors: (view, request, signal) => checkSuccessors(newCycle(ha, view, signal), request),
     receiveFailsafe: (body) => receiveFailsafe(ha, body),
     terminate: parts.terminate,
   }

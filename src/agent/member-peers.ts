@@ -30,6 +30,7 @@ export class MemberPeers implements Peers, Pick<Insight, 'ask'> {
   readonly statuses: Peers['statuses'] = (members, budget) => this.#peers.statuses(members, budget)
   readonly askFailsafe: Peers['askFailsafe'] = (members, body, budget) => this.#peers.askFailsafe(members, body, budget)
   readonly probe: Peers['probe'] = (member, question, budget) => this.#peers.probe(member, question, budget)
+  readonly rehearse: Peers['rehearse'] = (member, upstream, budget) => this.#peers.rehearse(member, upstream, budget)
   readonly isAlive: Peers['isAlive'] = (apiUrl, budget) => this.#peers.isAlive(apiUrl, budget)
   readonly ask: Insight['ask'] = (apiUrl, request, budget) => this.#peers.ask(apiUrl, request, budget)
   readonly heartbeat: HeartbeatClient['post'] = (apiUrl, body, budget) => this.#peers.heartbeat(apiUrl, body, budget)

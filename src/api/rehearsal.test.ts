@@ -1,8 +1,11 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { type LoginOutcome, loginsJson, type RehearsedLogin } from '../cluster/reports/rehearsal.ts'
+import type { LoginOutcome } from '../cluster/reports/rehearsal.ts'
 import type { JsonObject } from '../cluster/text/json.ts'
+import { checkSuccessors } from '../ha/requests/successor-check.ts'
 import type { Insight } from '../ports/insight.ts'
+import type { Peers } from '../ports/peers.ts'
+import { settingsOf } from './call.ts'
 import { ask, shown } from './testing/ask.ts'
 import { ManualClock, settle } from './testing/clocks.ts'
 import { fakeAgent, HEALTHY_KEYS, viewOf } from './testing/fake-agent.ts'
@@ -35,22 +38,22 @@ async function request(body: JsonObject, { login, config = STRICT, path = 'switc
     keys = { ...keys, leader: candidate ?? 'n2' }
     return { kind: 'done', value: undefined }
   }
-  const tried = (from: string, member = ''): readonly RehearsedLogin[] => {
+  const rehearse: Peers['rehearse'] = async ({ name: from }, member) => {
     const outcome = login(from, member)
     asked.push(`${from} to ${member}`)
-    return outcome ? [{ member, outcome, error: 'bad password', ageMs: 0, isStreaming: false }] : []
+    return outcome && { member, outcome, error: 'bad password', ageMs: 0, isStreaming: false }
   }
+  agent.checkSuccessors = (view, asked, signal) =>
+    checkSuccessors(
+      { name: 'n1', view, settings: settingsOf(view, agent.current), clock, signal, peers: { rehearse } },
+      asked,
+    )
+  const said = { role: 'primary', replication: [{ sync_state: syncState }] }
   Object.assign(agent.insight, {
-    standbysOf: (primary) => NAMES.filter((name) => name !== primary),
-    rehearsal: { logins: [], afresh: async (member) => tried('n1', member) },
-    ask: async (from, { endpoint }) => {
-      const logins = endpoint.startsWith('rehearsal') ? tried(from, endpoint.split('=')[1]) : null
-      if (!logins && syncState === null) return { kind: 'silent', reason: 'timed out' }
-      const said = logins
-        ? { replication_logins: loginsJson(logins) }
-        : { role: 'primary', replication: [{ sync_state: syncState }] }
-      return { kind: 'answered', status: logins?.length === 0 ? 501 : 200, body: JSON.stringify(said) }
-    },
+    ask: async () =>
+      syncState === null
+        ? { kind: 'silent', reason: 'timed out' }
+        : { kind: 'answered', status: 200, body: JSON.stringify(said) },
   } satisfies Partial<Insight>)
   const answer = ask(`POST /${path}`, body, { agent, clock })
   await settle()

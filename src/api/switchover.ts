@@ -2,7 +2,7 @@ import { parseRole } from '../cluster/instance.ts'
 import type { FailoverRequest } from '../cluster/keys/failover-request.ts'
 import { type ClusterView, leaderMember, lockOwner } from '../cluster/keys/view.ts'
 import { writeObstacle } from '../cluster/reports/write-obstacle.ts'
-import { type ClusterSettings, syncMode } from '../cluster/settings/settings.ts'
+import { type ClusterSettings, requiresStandby, syncMode } from '../cluster/settings/settings.ts'
 import {
   checkPossibility,
   checkRequest,
@@ -21,7 +21,6 @@ import { Fields } from '../diagnostics/status/fields.ts'
 import { badRequest } from './actions.ts'
 import { parseBody } from './body.ts'
 import { type Call, freshView, type Handler, onItsOwn, settingsOf, within } from './call.ts'
-import { checkSuccessors, needsStandby } from './rehearsal.ts'
 import { type ApiResponse, errorPage, storeUnavailable, text } from './response.ts'
 import { topUpCandidates } from './warm-endpoint.ts'
 
@@ -69,10 +68,11 @@ async function checkAndWrite(
   if (request.action !== asked && !isWarm)
     call.log.warning('The failover request names a leader, so it is handled as a switchover')
 
-  const asker = { name: call.status.name, clock: call.clock, insight: call.control.insight, signal: call.signal }
+  // The leader tries the logins of a scheduled switchover when it is due.
+  const triesLogins = request.action === 'switchover' && !request.scheduledAt && !isWarm
   const [refusal, successors] = await Promise.all([
     request.scheduledAt ? (unknownSite(view, request)?.text ?? null) : obstacle(view, settings, request, call),
-    request.scheduledAt || isWarm ? null : checkSuccessors(view, settings, request, asker),
+    triesLogins ? call.control.checkSuccessors(view, keyOf(request), call.signal) : null,
   ])
   if (refusal !== null) return text(412, refusal)
   if (successors?.kind === 'refused') return text(412, `switchover is not possible: ${successors.because}`)
@@ -214,7 +214,7 @@ async function whyNoWrites(
 function commitsNeedStandby(view: ClusterView, settings: ClusterSettings): boolean {
   if (syncMode(settings) === 'off' || settings.paused) return false
   if (leaderMember(view)?.data.problems.some(({ code }) => code === 'strict_mode_suspended')) return false
-  return needsStandby(settings) || view.sync.voters.some((name) => name !== lockOwner(view))
+  return requiresStandby(settings) || view.sync.voters.some((name) => name !== lockOwner(view))
 }
 
 /** Finds why the leader refused the switchover or failover, in this member's journal or else in the DCS. */

@@ -192,3 +192,10 @@ export function isStatusUnknown(answer: string): boolean {
 function title(action: ManualAction): string {
   return action === 'switchover' ? 'Switchover' : 'Failover'
 }
+
+/** Whether the successor of a switchover could commit. */
+export type SuccessorCheck =
+  | { readonly kind: 'go' }
+  /** The election might choose a member that cannot commit, so the request has to name this one. */
+  | { readonly kind: 'name'; readonly candidate: string; readonly because: string }
+  | { readonly kind: 'refused'; readonly because: string }

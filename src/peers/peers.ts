@@ -1,4 +1,5 @@
 import { addressRemedy, wrongAnswerer } from '../cluster/reports/answerer.ts'
+import { parseLogins, type RehearsedLogin } from '../cluster/reports/rehearsal.ts'
 import { isObject, parseJson, printJson } from '../cluster/text/json.ts'
 import { parseLsn } from '../cluster/wal/lsn.ts'
 import type { Credentials, TlsFiles } from '../config/types.ts'
@@ -97,6 +98,14 @@ class HttpPeers implements Peers, Pick<Insight, 'ask'> {
     // The body is checked, because Patroni and older agents do not know `/probe` and answer it as a health check.
     const document = parseJson(reply.body)
     return PROBE_ANSWERS.find((known) => isObject(document) && document['result'] === known) ?? 'unavailable'
+  }
+
+  async rehearse({ apiUrl }: PeerAddress, upstream: string, budget: Budget): Promise<RehearsedLogin | null> {
+    const endpoint = `rehearsal?member=${encodeURIComponent(upstream)}`
+    const reply = await this.ask(apiUrl, { method: 'POST', endpoint }, budget)
+    const said = reply.kind === 'answered' && reply.status === 200 ? parseJson(reply.body) : null
+    const logins = isObject(said) ? parseLogins(said['replication_logins']) : null
+    return logins?.find(({ member }) => member === upstream) ?? null
   }
 
   async isAlive(apiUrl: string, budget: Budget): Promise<boolean> {

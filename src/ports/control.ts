@@ -11,6 +11,7 @@ import type { Wait } from '../cluster/reports/waits.ts'
 import type { Amount } from '../cluster/reports/work-progress.ts'
 import type { ClusterSettings } from '../cluster/settings/settings.ts'
 import type { SilenceReport } from '../cluster/silences.ts'
+import type { SuccessorCheck } from '../cluster/switchover-check.ts'
 import type { Json, JsonObject } from '../cluster/text/json.ts'
 import type { Instant } from '../cluster/time.ts'
 import type { Archiving } from '../cluster/wal/archiving.ts'
@@ -188,6 +189,12 @@ export interface AgentControl {
     request: Omit<FailoverRequest, 'version'>,
     budget: Budget,
   ): Promise<string | null>
+  /** Tries afresh the replication logins that the successor of this switchover needs to commit. */
+  checkSuccessors(
+    view: ClusterView,
+    request: Omit<FailoverRequest, 'version'>,
+    signal: AbortSignal,
+  ): Promise<SuccessorCheck>
   /** In failsafe mode, a primary that cannot reach the DCS asks for this member's consent. */
   receiveFailsafe(body: JsonObject): { readonly status: number; readonly body: string; readonly lsn: Lsn | null }
   /** Ends the agent as SIGTERM does. */

@@ -1,6 +1,7 @@
 import type { Distance } from '../cluster/distance.ts'
 import type { Role } from '../cluster/instance.ts'
 import type { Tags } from '../cluster/keys/tags.ts'
+import type { RehearsedLogin } from '../cluster/reports/rehearsal.ts'
 import type { Lsn } from '../cluster/wal/lsn.ts'
 import type { Timeline } from '../cluster/wal/timeline.ts'
 import type { ReplayPoint, WalEnd } from '../cluster/wal/wal-end.ts'
@@ -75,6 +76,8 @@ export interface Peers extends Distance {
   askFailsafe(members: readonly PeerAddress[], body: FailsafeBody, budget: Budget): Promise<readonly FailsafeAnswer[]>
   /** Has the member run one probe, by GET /probe. */
   probe(member: PeerAddress, question: ProbeQuestion, budget: Budget): Promise<ProbeAnswer>
+  /** Has the member try a replication login to `upstream`, by POST /rehearsal. `null`: it does not answer, or runs Patroni or an older release. */
+  rehearse(member: PeerAddress, upstream: string, budget: Budget): Promise<RehearsedLogin | null>
   /** Whether anything answers at GET /liveness of this REST server. */
   isAlive(apiUrl: string, budget: Budget): Promise<boolean>
 }

@@ -248,6 +248,7 @@ export function fakeAgent(
     },
     switchoverObstacle: async (view, request, budget) =>
       agent.answers.switchoverObstacle?.(view, request, budget) ?? null,
+    checkSuccessors: async () => ({ kind: 'go' }),
     journal: (sinceMs) => agent.answers.journal?.(sinceMs) ?? [],
     receiveFailsafe: (body) => {
       note('receiveFailsafe', body)

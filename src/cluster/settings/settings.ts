@@ -315,6 +315,11 @@ export function minimumSync(settings: ClusterSettings): number {
   return settings.synchronousModeStrict ? 1 : 0
 }
 
+/** In strict mode no commit succeeds without a standby, except in a pause, in which no agent makes commits wait for one. */
+export function requiresStandby(settings: ClusterSettings): boolean {
+  return syncMode(settings) !== 'off' && minimumSync(settings) > 0 && !settings.paused
+}
+
 export function wantedSync(settings: ClusterSettings): number {
   return Math.max(settings.synchronousNodeCount, minimumSync(settings))
 }

@@ -16,9 +16,10 @@ import { beginOrBusy } from '../long-action.ts'
 import { type CycleResult, result } from '../messages.ts'
 import { awaitReplay } from '../promotion/replay-wait.ts'
 import { comesUpAsPrimary, noteStartOrdered, permissionToLaunch } from '../recovery/start.ts'
-import { type Cycle, did } from '../world.ts'
+import { type Cycle, did, inStore } from '../world.ts'
 import { handoverOrder } from './orders.ts'
 import { scheduleOrder } from './schedule.ts'
+import { checkSuccessors } from './successor-check.ts'
 
 const HURRIED_QUERY_MS = 700
 
@@ -106,6 +107,11 @@ async function switchOver(c: Cycle, request: FailoverRequest, seen: Observation 
     await stayLeader(c, 'its promotion has not finished; try again, or use a manual failover')
     return true
   }
+  // The member that received an immediate request has just tried the logins.
+  const successors = request.scheduledAt === null ? null : await checkSuccessors(c, request)
+  if (successors?.kind === 'refused') await stayLeader(c, successors.because)
+  if (successors?.kind === 'name') await nameCandidate(c, request, successors)
+  if (successors && successors.kind !== 'go') return true
   const slots = await handOverSlots(c, request, seen)
   if (slots.kind === 'refused') await stayLeader(c, slots.because)
   if (slots.kind !== 'ready') return true
@@ -120,6 +126,19 @@ async function switchOver(c: Cycle, request: FailoverRequest, seen: Observation 
   // A standby cluster loses no commit, because its remote primary keeps all WAL.
   if (c.settings.standbyCluster && flushed === null) return demote(c, 'graceful', signal)
   return demote(c, 'graceful', signal, { resume: (because) => resume(c, because) })
+}
+
+/** Turns the request into an immediate one for this candidate, which the next cycle runs. */
+async function nameCandidate(
+  c: Refuser,
+  request: FailoverRequest,
+  { candidate, because }: { readonly candidate: string; readonly because: string },
+): Promise<void> {
+  c.log.warning(`Switching over to ${candidate}: ${because}`)
+  const named = { ...request, candidate, scheduledAt: null }
+  await c.mutex.runUnlessAborted(async () => {
+    await inStore(c, (budget) => c.dcs.writeFailover(named, request.version, budget))
+  }, c.signal)
 }
 
 type Refuser = Pick<Cycle, 'name' | 'mutex' | 'view' | 'memory' | 'clock' | 'signal' | 'dcs' | 'journal' | 'log'>

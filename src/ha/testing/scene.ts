@@ -176,6 +176,7 @@ export class Scene {
           askFailsafe: async (members) =>
             members.map(({ name }) => ({ name, accepted: this.peers.get(name)?.kind === 'reachable', lsn: null })),
           probe: async () => 'passed',
+          rehearse: async () => null,
           isAlive: async () => false,
         },
         fence: this.#fence(),

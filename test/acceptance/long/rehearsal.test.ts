@@ -117,6 +117,11 @@ test('a half-finished change of the replication password is named by status, sto
       const { stdout } = await ctl(cluster, ['switchover', '--force', ...candidate])
       assert.match(stdout, /412, .*n2 would take no commits in strict mode.*password authentication failed/)
     }
+    const soon = new Date(Date.now() + 3000).toISOString()
+    assert.equal((await n1.rest('POST', '/switchover', { leader: 'n1', scheduled_at: soon }))?.status, 202)
+    await until('the scheduled switchover is dismissed', LIMIT_MS, async () =>
+      /I stay the leader: n2 would take no commits/.test(n1.logSince()),
+    )
     await commits(n1)
 
     // Undoing the change needs no reload.

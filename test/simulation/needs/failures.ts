@@ -97,6 +97,7 @@ export const FAILURES: Failures<Ports> = {
       isRemote: true,
     },
     probe: gives('pending', 'signal'),
+    rehearse: gives(null, 'signal'),
     isAlive: gives(false, 'signal'),
   },
   send: { ...gives({ kind: 'refused', reason }, 'signal'), isRemote: true },

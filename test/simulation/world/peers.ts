@@ -41,6 +41,11 @@ export class SimPeers implements Peers {
     return Promise.all(members.map((member) => this.#status(member, budget)))
   }
 
+  /** The model has no passwords or access rules, so its members answer as those of an older release do. */
+  rehearse(): Promise<null> {
+    return Promise.resolve(null)
+  }
+
   askFailsafe(members: readonly PeerAddress[], body: FailsafeBody, budget: Budget): Promise<readonly FailsafeAnswer[]> {
     return Promise.all(
       members.map(({ name, apiUrl }) =>

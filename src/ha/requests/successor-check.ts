@@ -1,0 +1,75 @@
+import { withDistance } from '../../cluster/distance.ts'
+import type { FailoverRequest } from '../../cluster/keys/failover-request.ts'
+import { type Member, mayBePromoted } from '../../cluster/keys/member.ts'
+import { isVoter } from '../../cluster/keys/sync-state.ts'
+import { failoverPriority } from '../../cluster/keys/tags.ts'
+import { lockOwner } from '../../cluster/keys/view.ts'
+import { barsStream, type RehearsedLogin } from '../../cluster/reports/rehearsal.ts'
+import { requiresStandby } from '../../cluster/settings/settings.ts'
+import type { SuccessorCheck } from '../../cluster/switchover-check.ts'
+import { namesText } from '../../cluster/text/quantities.ts'
+import { withBudget } from '../../ports/clock.ts'
+import type { Peers } from '../../ports/peers.ts'
+import { previewStandbys } from '../leadership/preview.ts'
+import type { Cycle } from '../world.ts'
+
+/** A switchover waits this long for a login, plus the time of the network. A slower login proves nothing, so the switchover goes ahead. */
+const PATIENCE_MS = 1000
+
+type Asker = Pick<Cycle, 'name' | 'view' | 'settings' | 'clock' | 'signal'> & {
+  readonly peers: Pick<Peers, 'rehearse' | 'roundTripMs'>
+}
+
+/**
+ * Tries afresh whether the successor of a switchover could commit. In strict mode it could not if it refuses the login of every member that might
+ * be its synchronous standby. A manual failover is never checked, so it remains a way out.
+ */
+export async function checkSuccessors(
+  c: Asker,
+  { candidate, site }: Pick<FailoverRequest, 'candidate' | 'site'>,
+): Promise<SuccessorCheck> {
+  const { view } = c
+  if (!requiresStandby(c.settings)) return { kind: 'go' }
+  const mayWin = (one: Member): boolean =>
+    one.name !== lockOwner(view) &&
+    one.data.state === 'running' &&
+    mayBePromoted(one) &&
+    isVoter(view.sync, one.name) &&
+    (!site || one.data.site === site)
+  const possible = view.members.filter((one) => (candidate === null ? mayWin(one) : one.name === candidate))
+  const reasons = await Promise.all(possible.map(({ name }) => whyNoStandby(c, name)))
+  if (reasons.every((reason) => reason === null)) return { kind: 'go' }
+  const isLocal = ({ data }: Member): number => Number(data.site === view.status.currentSite)
+  const [best] = possible
+    .filter((_, at) => reasons[at] === null)
+    .sort((a, b) => isLocal(b) - isLocal(a) || failoverPriority(b.data.tags) - failoverPriority(a.data.tags))
+  const because = reasons.filter((reason) => reason !== null).join('; ')
+  return best ? { kind: 'name', candidate: best.name, because } : { kind: 'refused', because }
+}
+
+async function whyNoStandby(c: Asker, successor: string): Promise<string | null> {
+  const names = previewStandbys(c, successor, '')
+  const standbys = c.view.members.filter(({ name, data }) => names.includes(name) && data.state !== 'stopped')
+  const isOwn = ({ name }: Member): boolean => name === c.name
+  const refusals: RehearsedLogin[] = []
+  // One login that is not refused is enough. This member's own comes first, so that a healthy cluster asks no other agent.
+  for (const group of [standbys.filter(isOwn), standbys.filter((one) => !isOwn(one))]) {
+    for (const login of await Promise.all(group.map((standby) => freshLogin(c, standby, successor)))) {
+      if (!login || !barsStream(login)) return null
+      refusals.push(login)
+    }
+  }
+  if (refusals.length === 0) return null
+  const errors = [...new Set(refusals.map(({ error }) => error))].join('; ')
+  return `${successor} would take no commits in strict mode, because ${namesText(standbys.map(({ name }) => name))} cannot log in to it for replication: ${errors}`
+}
+
+async function freshLogin(
+  { peers, clock, signal }: Asker,
+  { name, data: { apiUrl } }: Member,
+  successor: string,
+): Promise<RehearsedLogin | null> {
+  if (apiUrl === null) return null
+  const limitMs = withDistance(withDistance(PATIENCE_MS, 'login', peers), 'request', peers)
+  return withBudget(clock, limitMs, signal, (budget) => peers.rehearse({ name, apiUrl }, successor, budget))
+}
