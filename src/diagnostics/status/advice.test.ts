@@ -120,6 +120,13 @@ test('the first copies of a new cluster need only patience, but an older cluster
   assert.ok(actions(1, { ...COPYING, ...reports('cannot_copy', 'x') }).includes('disable_strict_mode'))
 })
 
+test('a first copy that runs but is not synchronous yet needs only patience, unless it can never be synchronous', () => {
+  const members = { n1: leader({ timeline: 1 }, WAITS), n2: replica({ timeline: 1 }), n3: replica({ timeline: 1 }) }
+  const facts = factsOf({ members, config: STRICT, fit: [] })
+  assert.deepEqual(new Set(actionsOf(facts)), new Set(['wait']))
+  assert.ok(actionsOf({ ...facts, standbysOf: () => [] }).includes('disable_strict_mode'))
+})
+
 test('after an in-place upgrade, one item says how to finish it, and no host is called lost', () => {
   const n1 = leader(reports('strict_mode_suspended', 'commits have only one copy. Replace lost hosts'))
   const n3 = replica({ ...STOPPED, ...reports('way_back', 'it keeps the old data. When you have tested it, finish') })

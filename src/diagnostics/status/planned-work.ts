@@ -11,7 +11,12 @@ const NEW_CLUSTER_BYTES = 2 ** 28
 function isOnItsWay(facts: ClusterFacts, member: HeardMember): boolean {
   const { state, problems, progress, isAgentStopping } = member.report
   if (isAgentStopping || progress.stalls.length > 0 || problems.some(({ code }) => needsAction(code))) return false
-  return state === 'creating replica' || state === 'starting' || (hasNoData(member) && !facts.settings.paused)
+  if (state === 'creating replica' || state === 'starting') return true
+  if (facts.settings.paused) return false
+  // The leader makes a new standby synchronous a cycle or two after its start.
+  const leader = leaderOf(facts)?.name ?? ''
+  const isNew = state === 'running' && isFirstCopy(facts) && facts.standbysOf(leader, '').includes(member.name)
+  return isNew || hasNoData(member)
 }
 
 /** Returns the advice to wait for the standbys that are being copied or started without a fault, or `null` if there are none. */
