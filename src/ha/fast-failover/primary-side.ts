@@ -39,6 +39,9 @@ const RETRY_MAX_MS = 8000
 const REVIEW_MS = 1000
 /** The guard is timed again at this interval, because the time that it needs to suspend the server grows with the number of processes. */
 const TIME_GUARD_MS = 60_000
+/** A starved agent arms again when it could run for most of this time. */
+const CALM_MS = 5000
+const STARVED = 'the agent is starved of CPU or memory, and has missed heartbeats; lower the load, or raise the limits'
 
 /**
  * The primary's part of fast failover. It arms one peer lease (epoch) after another, and ends each before the next begins. A change between
@@ -192,7 +195,7 @@ export class PrimarySide {
     const { signal, memory } = this.#c
     if (memory.settings.peerLeaseMs === null) return
     this.#endsBecause = null
-    const epoch = await this.#arm(enrolledTimeoutMs(memory.settings.peerLeaseMs))
+    const epoch = this.#isStillStarved() ? STARVED : await this.#arm(enrolledTimeoutMs(memory.settings.peerLeaseMs))
     if (typeof epoch === 'string') return this.#publish({ armed: false, reason: epoch })
     // The guard's start took a moment, in which the cycle may have asked for a disarm.
     while (!signal.aborted && this.#endsBecause === null) {
@@ -200,6 +203,16 @@ export class PrimarySide {
       if (wantedMs !== null && enrolledTimeoutMs(wantedMs) === epoch.enrolledMs) await this.#renew(epoch, wantedMs)
       else this.#endsBecause = this.#obstacle() ?? 'fast_failover_timeout has changed'
     }
+  }
+
+  /**
+   * Whether the agent has missed its voters, and still waits for a CPU or for its code. A new epoch begins without the guard's sessions, so the
+   * next late heartbeat would suspend the server in spite of the grace.
+   */
+  #isStillStarved(): boolean {
+    const { clock, memory } = this.#c
+    if (memory.settings.agentGraceMs === 0 || !this.#lostVoters?.names.length) return false
+    return (clock.starvedMs?.(later(clock.now(), -CALM_MS)) ?? 0) >= CALM_MS / 4
   }
 
   /** Sends heartbeats until the epoch has to end, or the setting changes. */

@@ -141,6 +141,27 @@ test('a host or a server that is lost during the grace is replaced within 3 s', 
       )
 })
 
+test('a starved agent that has missed its voters arms again only when it can run', () =>
+  assertClean(async (stage) => {
+    const { leader } = stage
+    const { clock } = leader.agent?.ha ?? assert.fail('no agent')
+    clock.starvedMs = (since) => (clock.now() - since) / 2
+    await stage.run(10_000)
+    stage.expect(votersOf(stage).length === 2, 'starvation alone does not disarm')
+    const mend = cutFrom(
+      stage,
+      leader,
+      stage.standbys.map(({ name }) => name),
+    )
+    await stage.run(2000)
+    mend()
+    await stage.run(20_000)
+    assert.match(stateOf(leader), /^not armed: .*starved of CPU or memory/)
+    clock.starvedMs = () => 0
+    await stage.until('it is armed again', () => votersOf(stage).length === 2, 10_000)
+    stage.expect(stage.leader === leader, 'the primary has stayed')
+  }))
+
 test('lost sessions are opened again', () =>
   assertClean(async (stage) => {
     for (const host of stage.standbys) sessionsOn(host).clear()
