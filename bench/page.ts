@@ -29,7 +29,7 @@ const FAULTS: Readonly<Record<string, readonly [string, string]>> = {
   'host-silent': ["The primary's host goes silent", SHORTER_LEASE],
   'agent-killed': [
     "The primary's agent is killed",
-    '`fast_failover_timeout`; without fast failover, a restart of the agent within `ttl`',
+    'a restart of the agent within [the grace](harm.md), or without fast failover within `ttl`',
   ],
   partition: ['The primary is partitioned', 'as for a silent host'],
   'disk-hung': [
@@ -94,7 +94,7 @@ const TERMS: Readonly<Record<string, string>> = {
     'Half of the runs have `pgbench -N` at 200 transactions a second. A third have short queries on each standby, and a third have a transaction there that blocks replay. In a third, 2 % of the packets between the hosts are dropped.',
   'plain cluster': 'Three members with asynchronous replication and without TLS, in place of the files of `init`.',
   router: 'One more client writes through PgBouncer, which is configured as `matriarch router print` prints it.',
-  rest: "All agents' clusters are watched at the same time, from 40 s after their start. An agent's memory [grows afterwards](soak.md). On the quick start's cluster, Matriarch's figures include the built-in Raft, and Patroni's do not include etcd.",
+  rest: "All agents' clusters are watched at the same time, from 40 s after their start. Memory is in units of 1,048,576 bytes; [the soak](soak.md) shows it under load. On the quick start's cluster, Matriarch's figures include the built-in Raft, and Patroni's do not include etcd.",
 }
 
 export function page(runs: readonly Run[]): string {
@@ -241,20 +241,15 @@ function resultOf(scenario: string, series: Series): string {
   switch (scenario) {
     case 'rest': {
       const requests = usual('storeRequestsPerMinute')
-      // Older runs have the PSS of the agent together with its children.
-      const use = (rss: string, children: string, pss: string, cpu: string): string => {
-        const memory = Number.isNaN(usual(rss))
-          ? `${usual(pss)} MB PSS`
-          : `${usual(rss)} MB RSS, ${usual(children)} MB private in child processes`
-        return `${memory} and ${percentOfCpu(usual(cpu))} of a CPU`
-      }
+      const use = (rss: string, children: string, cpu: string): string =>
+        `${usual(rss)} MB RSS, ${usual(children)} MB private in child processes and ${percentOfCpu(usual(cpu))} of a CPU`
       const leader = Number.isNaN(usual('leaderCpuMsPerMinute'))
         ? ''
-        : `the leader ${use('leaderRssMb', 'leaderChildrenMb', 'leaderPssMb', 'leaderCpuMsPerMinute')}; each `
+        : `the leader ${use('leaderRssMb', 'leaderChildrenMb', 'leaderCpuMsPerMinute')}; each `
       const writes = usual('storeWritesPerMinute')
       const ofThem = Number.isNaN(writes) ? '' : `, ${writes} of them writes`
       const dcs = Number.isNaN(requests) ? '' : `; all three send ${requests} DCS requests a minute${ofThem}`
-      return `${leader}at most ${use('rssMb', 'childrenMb', 'pssMb', 'cpuMsPerMinute')}${dcs}`
+      return `${leader}at most ${use('rssMb', 'childrenMb', 'cpuMsPerMinute')}${dcs}`
     }
     case 'bootstrap':
       return `writable after ${seconds(usual('firstWritableMs'))} s, streaming after ${seconds(usual('allStreamingMs'))} s`

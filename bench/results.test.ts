@@ -97,6 +97,6 @@ test('the times until the old primary rejoins and until fast failover is armed a
 })
 
 test('the row about agents at rest leaves out the leader figures if the run has not measured them', () => {
-  const figures = { pssMb: 40, cpuMsPerMinute: 60, storeRequestsPerMinute: 22 }
+  const figures = { rssMb: 40, childrenMb: 1, cpuMsPerMinute: 60, storeRequestsPerMinute: 22 }
   assert.match(page([run(figures, { scenario: 'rest' })]), /send 22 DCS requests a minute \|/)
 })
