@@ -58,7 +58,7 @@ export function accessRulesOf({ data: { raw } }: Member): string | null {
   return typeof raw['access_rules'] === 'string' ? raw['access_rules'] : null
 }
 
-/** The possible successors whose rules for clients are known to differ from the leader's. */
+/** The possible successors whose rules for clients are known to differ from the leader's. Each publishes two digests, and one equal digest is enough. */
 export function withOtherAccessRules(view: ClusterView): readonly string[] {
   const digestOf = (member: Member | null): string | null => {
     const rules = member?.data.state === 'running' ? accessRulesOf(member) : null
@@ -66,9 +66,9 @@ export function withOtherAccessRules(view: ClusterView): readonly string[] {
   }
   const wanted = digestOf(leaderMember(view))
   if (wanted === null) return []
-  return view.members
-    .filter((one) => mayBePromoted(one) && (digestOf(one) ?? wanted) !== wanted)
-    .map(({ name }) => name)
+  const differs = (one: Member): boolean =>
+    (digestOf(one) ?? wanted).split('/').every((digest, at) => digest !== wanted.split('/')[at])
+  return view.members.filter((one) => mayBePromoted(one) && differs(one)).map(({ name }) => name)
 }
 
 export function loginsJson(logins: readonly RehearsedLogin[]): readonly JsonObject[] {

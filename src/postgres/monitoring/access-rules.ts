@@ -9,8 +9,9 @@ const RULES = `SELECT type, pg_catalog.to_json(database) AS databases, pg_catalo
 FROM pg_catalog.pg_hba_file_rules WHERE type IS NOT NULL`
 
 /**
- * Returns a short digest of the rules in `pg_hba.conf` that admit applications, or `null` if the server does not answer. Rules that rightly differ
- * between members are left out: those for replication, for the agent's own users, and for this host's address.
+ * Returns two short digests of the rules in `pg_hba.conf` that admit applications, or `null` if the server does not answer. Rules for replication
+ * and for the agent's own users are left out, because they rightly differ between members. The second digest also leaves out this host's address.
+ * Members agree in the first if each file lists all of them, and in the second if each lists only its own host.
  */
 export async function accessRulesDigest(
   ask: (sql: string) => Promise<SqlOutcome>,
@@ -23,10 +24,11 @@ export async function accessRulesDigest(
   const hasOnly = (list: unknown, names: readonly unknown[]): boolean =>
     Array.isArray(list) && list.every((one) => names.includes(one))
   const rules = outcome.rows.filter(
-    ({ databases, users, address }) =>
-      !hasOnly(databases, ['replication']) && !hasOnly(users, ownUsers) && address !== ownHost,
+    ({ databases, users }) => !hasOnly(databases, ['replication']) && !hasOnly(users, ownUsers),
   )
-  return createHash('sha256').update(JSON.stringify(rules)).digest('hex').slice(0, 8)
+  return [rules, rules.filter(({ address }) => address !== ownHost)]
+    .map((some) => createHash('sha256').update(JSON.stringify(some)).digest('hex').slice(0, 8))
+    .join('/')
 }
 
 /** Whether the server admits other logins as a primary than as a standby, so that a login to a standby says nothing about it as the leader. */

@@ -206,7 +206,7 @@ story(
     process.stdout.write(`# the playbook and the drill took ${Math.round((performance.now() - startedAt) / 1000)} s\n`)
 
     assert.match(doctor, /"orders: \w+ findings? on db1, db2, db3\."/)
-    assert.doesNotMatch(doctor, /"(ERROR|UNKNOWN) /)
+    assert.doesNotMatch(doctor, /"(ERROR|UNKNOWN) |pg_hba.conf on/)
     for (const text of [VIA, DRILL]) assert.ok(next.includes(`"  ${text}"`), next)
     const [password = '', job = '', ...examples] = next.match(/\/\S+\.(password|yml|json)\b(?!:)/g) ?? []
     assert.ok(existsSync(password) && existsSync(job) && examples.length === 2, next)
