@@ -66,6 +66,8 @@ export class PrimarySide {
   #members: Readonly<Record<'all' | 'others', readonly Member[]>> = { all: [], others: [] }
   /** The members that have answered an invitation to vote since this member began to arm. */
   readonly #invited = new Set<string>()
+  /** The last epoch ended because too few voters were heard, as happens when this agent is starved. */
+  #wasUnheard = false
   #isRunning = false
   #isEnding = false
   #unarmedUntil: Instant = LONG_AGO
@@ -195,7 +197,7 @@ export class PrimarySide {
     const { signal, memory } = this.#c
     if (memory.settings.peerLeaseMs === null) return
     this.#endsBecause = null
-    const epoch = this.#isStillStarved() ? STARVED : await this.#arm(enrolledTimeoutMs(memory.settings.peerLeaseMs))
+    const epoch = await this.#arm(enrolledTimeoutMs(memory.settings.peerLeaseMs))
     if (typeof epoch === 'string') return this.#publish({ armed: false, reason: epoch })
     // The guard's start took a moment, in which the cycle may have asked for a disarm.
     while (!signal.aborted && this.#endsBecause === null) {
@@ -211,7 +213,7 @@ export class PrimarySide {
    */
   #isStillStarved(): boolean {
     const { clock, memory } = this.#c
-    if (memory.settings.agentGraceMs === 0 || !this.#lostVoters?.names.length) return false
+    if (memory.settings.agentGraceMs === 0 || !this.#wasUnheard) return false
     return (clock.starvedMs?.(later(clock.now(), -CALM_MS)) ?? 0) >= CALM_MS / 4
   }
 
@@ -269,6 +271,7 @@ export class PrimarySide {
     const { voters: enrolled, refusals } = await this.#enroll(this.#firstCandidates(others), timeoutMs)
     const voters = votersAmong(enrolled)
     this.#noteHeard(voters)
+    if (this.#isStillStarved()) return STARVED
     if (!others.some((member) => canTakeOver(member) && voters.some(({ name }) => name === member.name)))
       return `no replica that may be promoted is a voter (${refusals.join('; ')})`
     // The leader key is rewritten first. Some DCSs let the voters delete it by its version only after such a rewrite. It also shows that a later
@@ -279,6 +282,7 @@ export class PrimarySide {
     if (obstacle !== null) return obstacle
     const terms = { voters, nonVoters: nonVotersAmong(others, voters), timeoutMs }
     const epoch = new Epoch(c, terms, lock.value, this.#evidence.noteSilence)
+    this.#wasUnheard = false
     this.#epoch = epoch
     this.#isGuardStarting = true
     const failure = await epoch.bind(c.memory.settings.ttlMs).finally(() => {
@@ -328,6 +332,7 @@ export class PrimarySide {
     const hasExpired = (isReviewed || !hearsAll) && guard.hasExpired()
     if ((hearsAll || isExcused) && !hasExpired) return null
     const isUnheard = epoch.isUnheard || hasExpired
+    this.#wasUnheard = isUnheard
     const silent = epoch.silentFor(isUnheard || epoch.hearsNoReplica ? epoch.timing.silenceMs : epoch.timeoutMs)
     if (silent.length > 0) this.#lostVoters = { names: silent, at: this.#c.clock.now() }
     if (silent.length === 0 || silent.length === epoch.voters.length)

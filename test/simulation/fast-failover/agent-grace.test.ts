@@ -162,6 +162,18 @@ test('a starved agent that has missed its voters arms again only when it can run
     stage.expect(stage.leader === leader, 'the primary has stayed')
   }))
 
+test('a starved agent that still hears one voter stays armed when the other is lost and when it returns', () =>
+  assertClean(async (stage) => {
+    const { clock } = stage.leader.agent?.ha ?? assert.fail('no agent')
+    const [lost = assert.fail()] = stage.standbys
+    clock.starvedMs = (since) => (clock.now() - since) / 2
+    crashHost(stage.world, lost)
+    await stage.run(20_000)
+    assert.equal(votersOf(stage).length, 1)
+    bootHost(stage.world, lost)
+    await stage.until('both vote again', () => votersOf(stage).length === 2, 60_000)
+  }))
+
 test('lost sessions are opened again', () =>
   assertClean(async (stage) => {
     for (const host of stage.standbys) sessionsOn(host).clear()
