@@ -32,6 +32,7 @@ import { createControl, knownMembers } from './control.ts'
 import { connUrl, serverAddress } from './identity.ts'
 import { createInsight } from './insight.ts'
 import { withLastLeaderNotes } from './last-leader-notes.ts'
+import { withOwnRehearsal } from './member-peers.ts'
 import { awaitOwnName, memberKeyExpiryMs } from './name-check.ts'
 import { Observer } from './observer.ts'
 import type { AgentParts } from './parts.ts'
@@ -125,7 +126,7 @@ export class Agent {
       random,
       dcs: store,
       ...server.ports,
-      peers,
+      peers: withOwnRehearsal(peers, config.name, () => this.#checkups.rehearsal),
       fence,
       routers: this.#routing,
       coordinator: this.#formation.coordinator,

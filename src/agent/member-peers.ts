@@ -4,6 +4,7 @@ import type { Config } from '../config/types.ts'
 import type { HeartbeatClient } from '../http/heartbeat-client.ts'
 import { createPeers, type PeersDeps } from '../peers/peers.ts'
 import { RoundTrips } from '../peers/round-trips.ts'
+import { aborted } from '../ports/clock.ts'
 import type { Insight } from '../ports/insight.ts'
 import type { Peers } from '../ports/peers.ts'
 
@@ -34,6 +35,15 @@ export class MemberPeers implements Peers, Pick<Insight, 'ask'> {
   readonly isAlive: Peers['isAlive'] = (apiUrl, budget) => this.#peers.isAlive(apiUrl, budget)
   readonly ask: Insight['ask'] = (apiUrl, request, budget) => this.#peers.ask(apiUrl, request, budget)
   readonly heartbeat: HeartbeatClient['post'] = (apiUrl, body, budget) => this.#peers.heartbeat(apiUrl, body, budget)
+}
+
+/** A member tries its own login directly, because `restapi.allowlist` or `verify_client` may refuse a request to itself. */
+export function withOwnRehearsal(peers: Peers, name: string, own: () => NonNullable<Insight['rehearsal']>): Peers {
+  const rehearse: Peers['rehearse'] = async (member, upstream, budget) => {
+    if (member.name !== name) return peers.rehearse(member, upstream, budget)
+    return (await Promise.race([own().afresh(upstream), aborted(budget.signal)]))?.[0] ?? null
+  }
+  return { ...peers, rehearse }
 }
 
 export function connectPeers({ ctl, restapi, document }: Config, deps: PeersDeps): ReturnType<typeof createPeers> {

@@ -312,3 +312,15 @@ test("a status that carries another member's name is treated as unreachable, not
   const primary = from('c', '"role":"primary","xlog":{"location":5}')
   assert.equal(primary.kind === 'reachable' && primary.inRecovery, false)
 })
+
+test('a rehearsal returns the login to the named upstream, and nothing from a member that does not know the route', async () => {
+  const logins = [{ member: 'n&2', outcome: 'refused', age_ms: 0, error: 'bad password' }]
+  const knowing = await server(({ method, url }, response) => {
+    const isRight = method === 'POST' && url === '/rehearsal?member=n%262'
+    response.writeHead(isRight ? 200 : 404).end(JSON.stringify({ replication_logins: logins }))
+  })
+  const older = await server((_, response) => response.writeHead(501).end('Unsupported method'))
+  const ask = (apiUrl: string) => setUp().peers.rehearse({ name: 'n3', apiUrl }, 'n&2', within(5000))
+  assert.equal((await ask(knowing))?.error, 'bad password')
+  assert.equal(await ask(older), null)
+})

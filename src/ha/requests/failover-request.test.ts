@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict'
-import { test } from 'node:test'
+import { mock, test } from 'node:test'
 import { setImmediate } from 'node:timers/promises'
 import { lsn } from '../../cluster/wal/lsn.ts'
 import { Scene } from '../testing/scene.ts'
 
 /** Runs a scheduled switchover that is due and names no candidate. The members in `closed` refuse every replication login. */
-async function dueSwitchover(closed: readonly string[]): Promise<Scene> {
+async function dueSwitchover(closed: readonly string[]) {
   const s = new Scene().primary().config({ synchronous_mode: 'quorum', synchronous_mode_strict: true })
   s.keys.set('sync', JSON.stringify({ leader: 'a', sync_standby: 'b,c', quorum: 1 }))
   s.request({ leader: 'a', scheduled_at: '2026-01-02T12:00:00+00:00' })
@@ -14,9 +14,10 @@ async function dueSwitchover(closed: readonly string[]): Promise<Scene> {
     const outcome = closed.includes(member) ? 'refused' : 'passed'
     return { member, outcome, error: 'bad password', ageMs: 0, isStreaming: false }
   }
+  const writes = mock.method(s.ha.dcs, 'writeFailover')
   await s.cycle()
   await setImmediate()
-  return s
+  return Object.assign(s, { written: writes.mock.calls.map((call) => call.arguments) })
 }
 
 test('a scheduled switchover stops the primary if its successors can commit', async () => {
@@ -32,5 +33,7 @@ test('a scheduled switchover is dismissed if no successor could commit', async (
 test('a scheduled switchover names the one successor that could commit, before it stops the primary', async () => {
   const s = await dueSwitchover(['b'])
   assert.equal(s.did('stop fast'), false)
-  assert.deepEqual(JSON.parse(s.keys.get('failover') ?? ''), { member: 'c' })
+  const [[request, version] = assert.fail('nothing was written')] = s.written
+  assert.deepEqual([request.leader, request.candidate, request.scheduledAt], ['a', 'c', null])
+  assert.equal(version, s.ha.memory.store.view?.failover?.version ?? assert.fail('the key has no version'))
 })

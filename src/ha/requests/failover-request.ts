@@ -109,9 +109,11 @@ async function switchOver(c: Cycle, request: FailoverRequest, seen: Observation 
   }
   // The member that received an immediate request has just tried the logins.
   const successors = request.scheduledAt === null ? null : await checkSuccessors(c, request)
-  if (successors?.kind === 'refused') await stayLeader(c, successors.because)
-  if (successors?.kind === 'name') await nameCandidate(c, request, successors)
-  if (successors && successors.kind !== 'go') return true
+  if (successors?.kind === 'name') return nameCandidate(c, request, successors)
+  if (successors?.kind === 'refused') {
+    await stayLeader(c, successors.because)
+    return true
+  }
   const slots = await handOverSlots(c, request, seen)
   if (slots.kind === 'refused') await stayLeader(c, slots.because)
   if (slots.kind !== 'ready') return true
@@ -128,17 +130,22 @@ async function switchOver(c: Cycle, request: FailoverRequest, seen: Observation 
   return demote(c, 'graceful', signal, { resume: (because) => resume(c, because) })
 }
 
-/** Turns the request into an immediate one for this candidate, which the next cycle runs. */
+/**
+ * Turns the request into an immediate one for this candidate, which the next cycle runs.
+ * @returns whether it was written. After a failure the loop backs off, so that the refused logins are not repeated at once
+ */
 async function nameCandidate(
   c: Refuser,
   request: FailoverRequest,
   { candidate, because }: { readonly candidate: string; readonly because: string },
-): Promise<void> {
+): Promise<boolean> {
   c.log.warning(`Switching over to ${candidate}: ${because}`)
   const named = { ...request, candidate, scheduledAt: null }
+  let isWritten = false
   await c.mutex.runUnlessAborted(async () => {
-    await inStore(c, (budget) => c.dcs.writeFailover(named, request.version, budget))
+    isWritten = (await inStore(c, (budget) => c.dcs.writeFailover(named, request.version, budget))).kind === 'done'
   }, c.signal)
+  return isWritten
 }
 
 type Refuser = Pick<Cycle, 'name' | 'mutex' | 'view' | 'memory' | 'clock' | 'signal' | 'dcs' | 'journal' | 'log'>

@@ -1,14 +1,14 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { settingsOf } from '../api/call.ts'
+import { ask, shown } from '../api/testing/ask.ts'
+import { ManualClock, settle } from '../api/testing/clocks.ts'
+import { fakeAgent, HEALTHY_KEYS, viewOf } from '../api/testing/fake-agent.ts'
 import type { LoginOutcome } from '../cluster/reports/rehearsal.ts'
 import type { JsonObject } from '../cluster/text/json.ts'
 import { checkSuccessors } from '../ha/requests/successor-check.ts'
 import type { Insight } from '../ports/insight.ts'
 import type { Peers } from '../ports/peers.ts'
-import { settingsOf } from './call.ts'
-import { ask, shown } from './testing/ask.ts'
-import { ManualClock, settle } from './testing/clocks.ts'
-import { fakeAgent, HEALTHY_KEYS, viewOf } from './testing/fake-agent.ts'
 
 const NAMES = ['n1', 'n2', 'n3']
 const STRICT = { synchronous_mode: 'quorum', synchronous_mode_strict: true }
