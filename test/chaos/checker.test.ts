@@ -2,11 +2,14 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { check, type Expectation, type Verdict, type Violation } from './checker.ts'
 import type { Append, FaultRecord, FinalState, History, Total, Transfer, Write } from './history.ts'
+import { outageLimitMs } from './outage-limit.ts'
+import { electionAt } from './store-elections.ts'
 
 const EXPECTED: Expectation = {
   mode: 'quorum',
   ttlMs: 10_000,
   loopWaitMs: 2000,
+  retryTimeoutMs: 3000,
   maximumLag: 1000,
   accounts: 2,
   openingBalance: 100,
@@ -191,9 +194,25 @@ test('it is no violation if concurrent appends to a list are in either order, or
     assert.deepEqual(judge({ appends: unanswered }, list(...order), [], 'async').violations, [], String(order))
 })
 
-test('an outage that lasts longer than ttl plus 5 s is a violation', () => {
+test('in asynchronous mode, an outage that lasts longer than ttl plus 5 s is a violation', () => {
   const story = { rows: [...rows(0, 5000), ...rows(20_200, 21_000, { node: 'n2', timeline: 2 })] }
-  const verdict = judge(story, {}, [fault('kill-host', 5000, 30_000)])
+  const verdict = judge(story, {}, [fault('kill-host', 5000, 30_000)], 'async')
   assert.deepEqual(rules(verdict), ['outage'])
   assert.equal(Math.round(verdict.outages[0]?.owedMs ?? 0), 15_205)
+})
+
+test('an election of etcd restarts the count of an outage, and gives it no more than the usual limit', () => {
+  const until = (ms: number) => ({ rows: [...rows(0, 5000), ...rows(ms, ms + 800, { node: 'n2', timeline: 2 })] })
+  const faults = [fault('kill-host', 5000, 60_000), electionAt(12_000, 'etcd2')]
+  assert.deepEqual(rules(judge(until(26_000), {}, faults, 'async')), [])
+  assert.deepEqual(rules(judge(until(28_000), {}, faults, 'async')), ['outage'])
+})
+
+test('the limit of an outage includes a wait only where that wait can occur', () => {
+  const limit = (kind: string, change: Partial<Expectation>) => outageLimitMs([{ kind }], { ...EXPECTED, ...change })
+  assert.equal(limit('kill-host', { mode: 'async' }), 15_000)
+  assert.equal(limit('kill-host', { mode: 'quorum', isStrict: true }), 15_000)
+  assert.equal(limit('kill-host', { mode: 'sync' }), 18_000)
+  assert.equal(limit('cut-off-receiving', { mode: 'async' }), 18_000)
+  assert.equal(limit('freeze-postmaster', { mode: 'async' }), 27_000)
 })

@@ -9,6 +9,7 @@ import {
   type History,
   isAcknowledged,
 } from './history.ts'
+import { outageLimitMs } from './outage-limit.ts'
 import { type Outage, outagesOf, untilRejoined } from './outages.ts'
 import { checkReads, type ReadVerdict } from './reads.ts'
 import { type DualWrite, dualWrites, type Reign, reignsOf, sharedTimelines } from './reigns.ts'
@@ -19,6 +20,7 @@ export interface Expectation {
   readonly mode: Mode
   readonly ttlMs: number
   readonly loopWaitMs: number
+  readonly retryTimeoutMs: number
   /** `maximum_lag_on_failover`, bytes. */
   readonly maximumLag: number
   readonly accounts: number
@@ -58,13 +60,13 @@ export interface Verdict {
   readonly reads: Omit<ReadVerdict, 'violations'>
   readonly reigns: readonly Reign[]
   readonly dualWrites: readonly DualWrite[]
-  readonly outages: readonly Outage[]
-  /** The longest that an outage may go on while a majority can act. */
-  readonly outageLimitMs: number
+  readonly outages: readonly JudgedOutage[]
 }
 
-/** An outage may last for the TTL of the lease plus this margin. */
-const BEYOND_LEASE_MS = 5000
+export interface JudgedOutage extends Outage {
+  /** The longest that this outage may go on while a majority can act. */
+  readonly limitMs: number
+}
 
 /** The number of examples of each kind that a verdict shows. */
 const SHOWN = 5
@@ -81,8 +83,10 @@ export function check(
   const lost = lostWrites(history, final)
   const reigns = reignsOf(writes.map((write) => beforePause(write, faults, lost)))
   const dual = dualWrites(reigns)
-  const outages = outagesOf(history, expected.isStrict ? untilRejoined(faults, history.streams) : faults, expected.size)
-  const outageLimitMs = expected.ttlMs + BEYOND_LEASE_MS
+  const absences = expected.isStrict ? untilRejoined(faults, history.streams) : faults
+  const outages = outagesOf(history, absences, expected.size).map(
+    (outage): JudgedOutage => ({ ...outage, limitMs: outageLimitMs(outage.faults, expected) }),
+  )
   const evidence: Evidence = {
     destructions,
     reads: history.reads ?? [],
@@ -108,7 +112,7 @@ export function check(
       ...wrongReads,
       ...totals(history, final, expected),
       ...lists(history, final, expected.mode !== 'async'),
-      ...outages.filter(({ owedMs }) => owedMs > outageLimitMs).map(lateOutage),
+      ...outages.filter(({ owedMs, limitMs }) => owedMs > limitMs).map(lateOutage),
     ],
     acknowledged: writes.length,
     lost: lost.size,
@@ -117,7 +121,6 @@ export function check(
     reigns,
     dualWrites: dual,
     outages,
-    outageLimitMs,
   }
 }
 

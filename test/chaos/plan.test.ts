@@ -27,10 +27,10 @@ test('the plan of a longer run begins with the plan of a shorter run with the sa
   assert.deepEqual(plan('17').slice(0, short.length), short)
 })
 
-test('the plan for one hour has more than 60 faults, includes every kind of fault, and hits both the primary and replicas', () => {
+test('the plan for one hour has more than 60 faults and hits both the primary and replicas, and that for two includes every kind of fault', () => {
   const faults = plan('1')
   assert.ok(faults.length > 60, `${faults.length} faults`)
-  assert.deepEqual(new Set(faults.map(({ kind }) => kind)), new Set(FAULT_NAMES))
+  assert.deepEqual(new Set(plan('1', 2 * HOUR_MS).map(({ kind }) => kind)), new Set(FAULT_NAMES))
   const onPrimary = faults.filter(({ on }) => on === 'primary').length
   assert.ok(onPrimary > faults.length / 3 && onPrimary < faults.length)
 })

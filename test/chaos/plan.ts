@@ -48,6 +48,10 @@ const ETCD_FAULTS = {
   'full-connections': { needs: 'nothing', target: 'member', lasts: [5, 30], weight: 1 },
   'block-replay': { needs: 'nothing', target: 'member', lasts: [5, 30], weight: 1 },
   'stuck-consumer': { needs: 'nothing', target: 'member', lasts: [5, 20], weight: 1 },
+  'kill-agents': { needs: 'nothing', target: 'hosts', lasts: [1, 10], weight: 3 },
+  'freeze-agents': { needs: 'nothing', target: 'hosts', lasts: [2, 10], weight: 3 },
+  'cpu-pressure': { needs: 'groups', target: 'member', lasts: [5, 30], weight: 3 },
+  'memory-pressure': { needs: 'groups', target: 'member', lasts: [5, 30], weight: 3 },
   switchover: { needs: 'nothing', target: 'member', lasts: [3, 3], weight: 2 },
 } as const satisfies Readonly<Record<string, FaultKind>>
 
@@ -63,10 +67,6 @@ const HOST_FAULTS = {
   'failover-in-restartpoint': { needs: 'syncs', target: 'hosts', lasts: [0, 3], weight: 4 },
   'slow-sync': { needs: 'syncs', target: 'member', lasts: [15, 45], weight: 7 },
   'pause-host': { needs: 'nothing', target: 'member', lasts: [2, 15], weight: 6 },
-  'kill-agents': { needs: 'nothing', target: 'hosts', lasts: [1, 10], weight: 3 },
-  'freeze-agents': { needs: 'nothing', target: 'hosts', lasts: [2, 10], weight: 3 },
-  'cpu-pressure': { needs: 'groups', target: 'member', lasts: [5, 30], weight: 3 },
-  'memory-pressure': { needs: 'groups', target: 'member', lasts: [5, 30], weight: 3 },
   'cut-link': { needs: 'filter', target: 'member', lasts: [5, 30], weight: 1 },
 } as const satisfies Readonly<Record<string, FaultKind>>
 

@@ -10,6 +10,7 @@ const EXPECTED = {
   mode: 'quorum',
   ttlMs: 30_000,
   loopWaitMs: 0,
+  retryTimeoutMs: 0,
   maximumLag: 0,
   accounts: 0,
   openingBalance: 0,

@@ -1,5 +1,5 @@
+import type { JudgedOutage } from './checker.ts'
 import type { FaultRecord } from './history.ts'
-import type { Outage } from './outages.ts'
 import type { RunResult } from './run.ts'
 
 /** Formats the result of a run for the user. */
@@ -22,7 +22,7 @@ export function reportOf(result: RunResult): string {
     `two members accepted writes at the same time: ${(dualMs / 1000).toFixed(3)} s`,
     `${outages.length} outages of 1 s and more, median ${seconds(median(lengths))}, longest ${seconds(Math.max(0, ...lengths))}`,
     ...outages.map((outage) => `  ${describeOutage(outage)}`),
-    `longest time without writes while a majority could act: ${seconds(Math.max(0, ...outages.map(({ owedMs }) => owedMs)))} (limit ${seconds(verdict.outageLimitMs)})`,
+    `longest time without writes while a majority could act: ${seconds(Math.max(0, ...outages.map(({ owedMs }) => owedMs)))}`,
     healedMs === null
       ? 'the members did not all stream again'
       : `all members streamed ${seconds(healedMs)} after the last fault`,
@@ -39,9 +39,9 @@ function faultTable(faults: readonly FaultRecord[]): readonly string[] {
   return [...counts].sort((a, b) => b[1] - a[1]).map(([kind, count]) => `  ${String(count).padStart(4)} ${kind}`)
 }
 
-function describeOutage({ from, ms, owedMs, faults }: Outage): string {
+function describeOutage({ from, ms, owedMs, limitMs, faults }: JudgedOutage): string {
   const during = faults.map(({ number, kind, on }) => `${number} ${kind} on ${on}`).join(', ')
-  return `${seconds(ms)} at ${seconds(from)}, ${seconds(owedMs)} of it with a majority: ${during || 'no fault'}`
+  return `${seconds(ms)} at ${seconds(from)}, ${seconds(owedMs)} of it with a majority (limit ${limitMs / 1000} s): ${during || 'no fault'}`
 }
 
 export function seconds(ms: number): string {

@@ -16,6 +16,7 @@ import type { Machine } from './machine.ts'
 import { Nemesis } from './nemesis.ts'
 import { type FaultName, planFaults, planSingleFaults } from './plan.ts'
 import { runRounds } from './rounds.ts'
+import { electionAt, watchElections } from './store-elections.ts'
 import { ACCOUNTS, createTables, OPENING_BALANCE, readFinalState } from './tables.ts'
 import { MAXIMUM_LAG, World } from './world.ts'
 
@@ -99,6 +100,11 @@ async function attack(world: World, options: RunOptions): Promise<Omit<RunResult
   say(`the clients begin at ${new Date().toISOString()}`)
   const tell = (text: string): void => say(`${(clients.now() / 1000).toFixed(1).padStart(7)} s  ${text}`)
   const nemesis = new Nemesis(world, clients, tell)
+  const elections: FaultRecord[] = []
+  const endWatch = watchElections(world.stores, ({ name }) => {
+    tell(`${name} has become the leader of etcd`)
+    elections.push(electionAt(clients.now(), name))
+  })
   const unhealed: Violation[] = []
   try {
     if (page && options.singleFaults > 0) {
@@ -130,6 +136,7 @@ async function attack(world: World, options: RunOptions): Promise<Omit<RunResult
   } catch (error) {
     unhealed.push({ rule: 'healing', text: error instanceof Error ? error.message : String(error) })
   }
+  await endWatch()
   await page?.stop()
   await inquiry?.stop()
   await clients.stop()
@@ -139,10 +146,11 @@ async function attack(world: World, options: RunOptions): Promise<Omit<RunResult
     page &&
     `the members said: ${claimCounts(page.claims)}\n${heard?.summary}\n${namingReport(namings(nemesis.records, page.claims))}`
   const wrong = page ? [...wrongClaims(page.claims, clients), ...(heard?.violations ?? [])] : []
+  const records = [...nemesis.records, ...elections]
   try {
-    const judged = await judge(world, clients, nemesis, options, unhealed)
+    const judged = await judge(world, clients, { records, destructions: nemesis.destructions }, options, unhealed)
     const verdict = { ...judged, violations: [...judged.violations, ...nemesis.violations, ...wrong] }
-    if (verdict.violations.length > 0) saveEvidence(world, clients, nemesis.records, verdict)
+    if (verdict.violations.length > 0) saveEvidence(world, clients, records, verdict)
     return {
       verdict,
       pages,
@@ -152,7 +160,7 @@ async function attack(world: World, options: RunOptions): Promise<Omit<RunResult
       unexpectedEnds: nemesis.unexpectedEnds,
     }
   } catch (error) {
-    saveEvidence(world, clients, nemesis.records, null)
+    saveEvidence(world, clients, records, null)
     throw error
   }
 }
@@ -160,7 +168,7 @@ async function attack(world: World, options: RunOptions): Promise<Omit<RunResult
 async function judge(
   world: World,
   history: History,
-  { records, destructions }: Nemesis,
+  { records, destructions }: Pick<Nemesis, 'records' | 'destructions'>,
   { mode, timing, say }: RunOptions,
   unhealed: readonly Violation[],
 ): Promise<Verdict> {
@@ -181,6 +189,7 @@ export function expectationOf(world: World, { mode, timing }: Pick<RunOptions, '
     isStrict: world.isStrict,
     ttlMs: timing.ttl * 1000,
     loopWaitMs: timing.loopWait * 1000,
+    retryTimeoutMs: timing.retryTimeout * 1000,
     maximumLag: MAXIMUM_LAG,
     accounts: ACCOUNTS,
     openingBalance: OPENING_BALANCE,

@@ -142,6 +142,13 @@ export class Etcd {
     await this.#call('/v3/kv/deleterange', { key: encoded(key) })
   }
 
+  /** Returns the Raft term in which this server leads, or `null` if it does not lead or does not answer. */
+  async termAsLeader(): Promise<number | null> {
+    const answer = await ask('POST', `${this.url}/v3/maintenance/status`, { body: {} })
+    const status = answer?.json as { header?: { member_id?: string }; leader?: string; raftTerm?: string } | undefined
+    return status?.leader !== undefined && status.leader === status.header?.member_id ? Number(status.raftTerm) : null
+  }
+
   /** Client requests served so far by gRPC method, from etcd's own metrics. */
   async requestsServed(): Promise<ReadonlyMap<string, number>> {
     const answer = await ask('GET', `${this.url}/metrics`)
