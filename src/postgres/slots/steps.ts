@@ -1,5 +1,6 @@
 import { isUpgradeSlot } from '../../cluster/keys/logical-slots.ts'
 import { printLsn } from '../../cluster/wal/lsn.ts'
+import { isGivenUp } from '../../http/failure.ts'
 import { askOnce, failureText, type SqlFailure, type SqlOutcome } from '../connection/sql.ts'
 import type { SqlSessions } from '../connection/sql-sessions.ts'
 import type { Context } from '../context.ts'
@@ -69,8 +70,9 @@ export class SlotSteps {
     return outcome.kind === 'rows' || !CANNOT_EXIST.includes(outcome.sqlState ?? '')
   }
 
-  #failed(what: string, failure: SqlFailure): void {
-    this.#parts.log.error(`${what}: ${failureText(failure)}`)
+  /** A statement that the agent has cancelled, as it does when it stops, is no error. */
+  #failed(what: string, failure: SqlFailure, signal: AbortSignal): void {
+    if (!isGivenUp(signal)) this.#parts.log.error(`${what}: ${failureText(failure)}`)
   }
 
   /** @returns whether the server's set of slots may have changed */
@@ -106,7 +108,7 @@ export class SlotSteps {
     const { log, sql } = this.#parts
     if (message) log.info(message)
     const outcome = await sql.query(DROP, [name], signal)
-    if (outcome.kind !== 'rows') return this.#failed(`Slot '${name}' could not be dropped`, outcome)
+    if (outcome.kind !== 'rows') return this.#failed(`Slot '${name}' could not be dropped`, outcome, signal)
     const [row] = outcome.rows
     if (row?.['active'] === true)
       log.error(`Slot '${name}' should be dropped, but stays while a client is connected to it`)
@@ -167,7 +169,7 @@ export class SlotSteps {
     if (outcome.kind === 'error' && others.length > 0) {
       for (const one of moves) if (!signal.aborted) await this.#advancePhysical([one], signal)
     } else if (outcome.sqlState !== SLOT_IN_USE)
-      this.#failed(`Failed to advance physical replication slot '${move?.name}'`, outcome)
+      this.#failed(`Failed to advance physical replication slot '${move?.name}'`, outcome, signal)
     // A slot that is in use is no error: its member has come back since the observation, and advances it itself.
   }
 }

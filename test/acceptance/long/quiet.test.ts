@@ -92,8 +92,8 @@ function isRobbed(): boolean {
 const OF_PLANNED_STOPS: readonly RegExp[] = [
   /WARNING: Postgresql is not running\.$/,
   /WARNING: failover: candidates list is empty$/,
-  // An agent that closes its port resets the connections that it has not accepted yet.
-  /WARNING: Request failed to \S+ GET \S+ \(connect ECONN(REFUSED|RESET)/,
+  // An agent that closes its port resets the connections that it has not accepted yet. The caller may have sent its request by then.
+  /WARNING: Request failed to \S+ GET \S+ \((connect ECONNREFUSED|(connect|read) ECONNRESET)/,
   // An agent that stops does not wait for the result of its last query.
   /FATAL: {2}connection to client lost$/,
   // PostgreSQL logs this when it stops while a client is logging in.
