@@ -2,7 +2,14 @@ import assert from 'node:assert/strict'
 import { join } from 'node:path'
 import { test } from 'node:test'
 import { configure, statusMatches } from '../../harness/cdc.ts'
-import { buildRelease, lacksCommit, PREVIOUS_RELEASE, RELEASE_5_1, RELEASE_5_2 } from '../../harness/checkouts.ts'
+import {
+  buildRelease,
+  lacksCommit,
+  PREVIOUS_RELEASE,
+  RELEASE_5_1,
+  RELEASE_5_2,
+  RELEASE_5_3,
+} from '../../harness/checkouts.ts'
 import { Cluster } from '../../harness/cluster.ts'
 import { armedPrimary, replaceAgent } from '../../harness/fast-failover.ts'
 import { dualWriteMs } from '../../harness/ledger.ts'
@@ -78,7 +85,7 @@ async function upgradeThroughFailovers(cluster: Cluster, commit: string): Promis
   assertNoBug(cluster)
 }
 
-for (const commit of [FIRST_RELEASE, RELEASE_5_1, RELEASE_5_2, PREVIOUS_RELEASE])
+for (const commit of [FIRST_RELEASE, RELEASE_5_1, RELEASE_5_2, RELEASE_5_3, PREVIOUS_RELEASE])
   test(`fast failover works during a rolling upgrade from the release at commit ${commit}, whether the lost primary runs that release or the current build`, {
     skip: lacksCommit(commit),
   }, async (t) => {

@@ -1,4 +1,4 @@
-import { RELEASE_5_2 } from '../../harness/checkouts.ts'
+import { RELEASE_5_2, RELEASE_5_3 } from '../../harness/checkouts.ts'
 import { testRollingUpgrade } from '../rolling-upgrade.ts'
 
-testRollingUpgrade(RELEASE_5_2)
+for (const commit of [RELEASE_5_2, RELEASE_5_3]) testRollingUpgrade(commit)
