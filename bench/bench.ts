@@ -127,7 +127,7 @@ export class Bench {
     await cluster.revive()
     await this.healthy()
     this.bootstrap = { firstWritableMs, allStreamingMs: Math.round(performance.now() - startedAt) }
-    await fill(primary, conditions.load)
+    await fill(primary, conditions)
     if (withRouter && !patroni) ({ address: this.router, end: this.#stopRouter } = await startRouter(cluster, primary))
   }
 

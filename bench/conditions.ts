@@ -9,6 +9,8 @@ export interface Conditions {
   readonly load: Load
   /** For how long a busy cluster works before each event, or 0 with another load. */
   readonly busySeconds: number
+  /** The scale of pgbench on a busy cluster, if it is not the usual one. */
+  readonly scale?: number
   /** The DCS of a plain cluster (asynchronous, built by the test harness), or `null` for the quick start's cluster. */
   readonly dcs: StoreKind | null
   readonly timing: Timing

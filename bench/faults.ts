@@ -10,8 +10,8 @@ import { serverUser } from '../test/harness/server-user.ts'
 import { sleep, until } from '../test/harness/wait.ts'
 import { Rng } from '../test/simulation/engine/random.ts'
 import { type Bench, dynamicConfigOf, HEAL_MS, slowly } from './bench.ts'
-import { probe, rejoinMs } from './probe.ts'
-import { DCS_OUTAGE_MS, HANG_MS, SECOND_LOSS_MS } from './rows.ts'
+import { type Probe, probe, rejoinMs, streamsAfterMs } from './probe.ts'
+import { DCS_OUTAGE_MS, HANG_MS, REBOOT_MS, SECOND_LOSS_MS } from './rows.ts'
 import type { Figures } from './run.ts'
 import type { Scenario } from './scenarios.ts'
 
@@ -33,6 +33,8 @@ export const FAULTS: readonly Scenario[] = [
 
 export const FURTHER_EVENTS: readonly Scenario[] = [
   { name: 'hosts-in-a-row', runs: 20, run: loseNextHost },
+  { name: 'host-reboots', run: (bench) => loseHosts(bench, (old) => [old], { returnsAfterMs: REBOOT_MS }) },
+  { name: 'new-copy', run: copyAnew },
   { name: 'second-loss', members: 5, run: loseSuccessor },
   { name: 'deposed-primary', run: rejoinDeposed },
   { name: 'replicas-upgraded', run: upgradeReplicas },
@@ -72,7 +74,7 @@ async function forgetFailover({ cluster }: Bench, record: 'crash_failover_at' | 
 function loseHosts(
   bench: Bench,
   victims: (primary: Member) => readonly Member[],
-  more: { readonly timesArming?: boolean; readonly inPlace?: boolean; readonly watchMs?: number } = {},
+  more: Pick<Probe, 'timesArming' | 'inPlace' | 'watchMs' | 'returnsAfterMs'> = {},
 ): Promise<Figures> {
   return probe(bench, {
     waitsForLease: !more.inPlace,
@@ -225,6 +227,22 @@ async function rejoinDeposed(bench: Bench): Promise<Figures> {
   if ((await old.sql("SELECT FROM pg_tables WHERE tablename = 'diverged'")).length > 0)
     throw new Error(`${old.name} streams, but still has its diverged commit`)
   return figures
+}
+
+/** A standby gets a new copy while the clients write. */
+async function copyAnew(bench: Bench): Promise<Figures> {
+  let copyMs = Number.NaN
+  const figures = await probe(bench, {
+    act: async (primary) => {
+      const standby = bench.cluster.members.find((member) => member !== primary) ?? primary
+      copyMs = await streamsAfterMs(standby, primary, async () => {
+        const answer = await standby.rest('POST', '/reinitialize', {}, HEAL_MS)
+        if (answer?.status !== 200) throw new Error(`reinitialize: ${answer?.status} ${answer?.text}`)
+      })
+    },
+    inPlace: true,
+  })
+  return { ...figures, rejoinMs: copyMs }
 }
 
 /** Replaces the agents of both replicas at once, as a package upgrade does. The built-in Raft loses its majority meanwhile. */

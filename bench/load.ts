@@ -25,9 +25,9 @@ export function pgbench({ server }: Pick<Member, 'server'>, words: readonly stri
   return promisify(execFile)(join(postgresBin(), 'pgbench'), [...words, 'postgres'], { env, timeout: limitMs })
 }
 
-export async function fill(primary: Member, load: Load): Promise<void> {
+export async function fill(primary: Member, { load, scale }: Conditions): Promise<void> {
   if (load === 'idle') return
-  await pgbench(primary, ['-i', '-q', '-I', 'dtGvp', '-s', String(SCALES[load])])
+  await pgbench(primary, ['-i', '-q', '-I', 'dtGvp', '-s', String(scale ?? SCALES[load])])
   if (load === 'mixed') await primary.sql('CREATE TABLE contested (id int)')
 }
 
@@ -35,6 +35,20 @@ export interface RunningLoad {
   /** The rate that the machine reached, and the WAL since the last checkpoint. */
   readonly figures: { readonly tps?: number; readonly walMb?: number }
   readonly stop: () => Promise<void>
+}
+
+/** Starts the transactions of a busy cluster. `ended` has the last words of pgbench. */
+export function startWrites(primary: Member): { readonly ended: Promise<string>; readonly stop: () => Promise<void> } {
+  const running = pgbench(primary, ['-n', '-M', 'prepared', '-c', '8', '-R', String(TPS), '-T', '86400'])
+  const ended = running.then(
+    ({ stderr }) => stderr,
+    (error: Error) => error.message,
+  )
+  const stop = async (): Promise<void> => {
+    running.child.kill('SIGKILL')
+    await ended
+  }
+  return { ended, stop }
 }
 
 /** Returns when the event is due. pgbench goes on until it is stopped or loses its server. */
@@ -47,15 +61,7 @@ export async function startLoad(primary: Member, { load, busySeconds }: Conditio
   await until('the replicas have caught up', LIMIT_MS, async () => (await sleep(200), (await ask(behind))['n'] === 0))
   const before = await ask(POSITION)
   const since = performance.now()
-  const running = pgbench(primary, ['-n', '-M', 'prepared', '-c', '8', '-R', String(TPS), '-T', '86400'])
-  const ended = running.then(
-    ({ stderr }) => stderr,
-    (error: Error) => error.message,
-  )
-  const stop = async (): Promise<void> => {
-    running.child.kill('SIGKILL')
-    await ended
-  }
+  const { ended, stop } = startWrites(primary)
   try {
     const early = await Promise.race([ended, sleep(busySeconds * 1000, null)])
     if (early !== null) throw new Error(`pgbench ended before the event: ${early}`)

@@ -49,6 +49,7 @@ from which failover.md and the table in README.md are written. So a table can be
   --side-by-side N    each agent gets N clusters, and all of them have their faults at the same time; for runs that mostly wait
   --load NAME         ${LOADS.join(', ')} (default idle)
   --busy-seconds N    how long a busy cluster works before each event (default 40)
+  --scale N           the size of a busy cluster, in pgbench's units of 15 MB (default 50)
   --round-trip MS     between every two hosts, including that of Patroni's etcd; clients have no delay
   --set KEY=VALUE     a dynamic setting of all clusters; may be repeated
   --ttl, --loop-wait, --retry-timeout   seconds (default 30, 10, 10)
@@ -70,6 +71,7 @@ const OPTIONS = {
   'side-by-side': { type: 'string' },
   load: { type: 'string', default: 'idle' },
   'busy-seconds': { type: 'string', default: '40' },
+  scale: { type: 'string' },
   'round-trip': { type: 'string' },
   set: { type: 'string', multiple: true },
   dcs: { type: 'string' },
@@ -149,9 +151,11 @@ function conditionsOf(options: Values, chosen: readonly Scenario[]): Conditions 
   const roundTrip = options['round-trip']
   if (dcs !== null && (options.router || roundTrip !== undefined || load === 'mixed'))
     throw new Error("--router, --round-trip and --load mixed need the quick start's cluster: leave out --dcs")
+  if (options.scale !== undefined && load !== 'busy') throw new Error('--scale needs --load busy')
   return {
     load,
     busySeconds: load === 'busy' ? positive('--busy-seconds', options['busy-seconds']) : 0,
+    ...(options.scale !== undefined && { scale: whole('--scale', options.scale) }),
     dcs,
     timing: {
       ttl: positive('--ttl', options.ttl),

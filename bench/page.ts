@@ -4,6 +4,7 @@ import {
   DCS_OUTAGE_MS,
   HANG_MS,
   median,
+  REBOOT_MS,
   type Row,
   rowsOf,
   SECOND_LOSS_MS,
@@ -78,6 +79,8 @@ Every run is in [failover.jsonl](failover.jsonl). A cell counts the runs of the 
 | \`crash\` | The postmaster gets SIGKILL. |
 | \`host-silent\`, \`standby-silent\` | The host is unplugged and its processes are killed, so it sends neither an answer nor a reset. Its agent starts again when commits have resumed, and "streams again" counts from then. |
 | \`hosts-in-a-row\` | The primary's host goes silent again and again, each time 0 to 10 s after the cluster has healed. |
+| \`host-reboots\` | As \`host-silent\`, but the agent starts ${REBOOT_MS / 1000} s after the loss, however long the failover took. A busy cluster has its load again from then on. |
+| \`new-copy\` | A standby is reinitialized, and "streams again" counts from the request. |
 | \`agent-killed\` | The agent gets SIGKILL, and is not started again until another member commits. |
 | \`partition\` | The primary reaches neither its standbys nor the DCS, but its clients reach it. |
 | \`disk-hung\` | \`fsfreeze\` blocks the writes to the primary's disk, which also holds its Raft log, until commits resume or for ${HANG_MS / 1000} s. Each run is the first stall in 10 minutes. |
@@ -89,7 +92,7 @@ Every run is in [failover.jsonl](failover.jsonl). A cell counts the runs of the 
 
 /** The page explains only the terms that its tables use. */
 const TERMS: Readonly<Record<string, string>> = {
-  busy: "pgbench scale 50 on the machine's disk, `shared_buffers` 1 GB, a checkpoint, and then 1,000 transactions a second until the event is over. The table has the rate that was reached and the WAL since the checkpoint.",
+  busy: "pgbench scale 50 (750 MB) or the given one, on the machine's disk, `shared_buffers` 1 GB, a checkpoint, and then 1,000 transactions a second until the event is over. The table has the rate that was reached and the WAL since the checkpoint.",
   'mixed load':
     'Half of the runs have `pgbench -N` at 200 transactions a second. A third have short queries on each standby, and a third have a transaction there that blocks replay. In a third, 2 % of the packets between the hosts are dropped.',
   'plain cluster': 'Three members with asynchronous replication and without TLS, in place of the files of `init`.',

@@ -8,11 +8,13 @@ import type { Member } from '../test/harness/member.ts'
 import { Session } from '../test/harness/sql.ts'
 import { sleep, until } from '../test/harness/wait.ts'
 import { type Bench, HEAL_MS } from './bench.ts'
-import { startLoad } from './load.ts'
+import { startLoad, startWrites } from './load.ts'
 import { startMix } from './mix.ts'
 import type { Figures } from './run.ts'
 
 const OUTAGE_LIMIT_MS = 120_000
+/** This allows for a copy of several gigabytes. */
+const REJOIN_LIMIT_MS = 900_000
 /** The sessions of a killed postmaster end within this time. */
 const AFTERMATH_MS = 100
 /** Fast failover counts as armed again when it has stayed so for this long. */
@@ -36,6 +38,8 @@ export interface Probe {
   readonly inPlace?: boolean
   /** Measures for how long the successor leads without fast failover. */
   readonly timesArming?: boolean
+  /** The former primary returns this long after the event, however soon it was replaced. On a busy cluster its successor is busy from then on. */
+  readonly returnsAfterMs?: number
   /** How long to go on writing after writes were possible again. */
   readonly watchMs?: number
   readonly after?: (old: Member) => Promise<void>
@@ -87,7 +91,12 @@ export async function probe(bench: Bench, steps: Probe): Promise<Figures> {
     if (old.isRunning && next !== old && steps.waitsForLease) await sleep(1000)
     await commitsGoOn()
     await clients.stop()
+    if (steps.returnsAfterMs !== undefined) {
+      await sleep(Math.max(0, since + steps.returnsAfterMs - performance.now()))
+      if (options.conditions.load === 'busy') repairs.push(startWrites(next).stop)
+    }
     const rejoin = !old.isRunning && next !== old ? { rejoinMs: await rejoinMs(old, next) } : {}
+    await repairAll()
     await cluster.revive()
     await bench.healthy()
     const { acknowledged, lost, twoWriters } = await clients.findings(since)
@@ -112,14 +121,21 @@ export async function probe(bench: Bench, steps: Probe): Promise<Figures> {
 }
 
 /** Starts the agent, and waits until the primary itself sees it stream, because the agents publish a state up to `loop_wait` later. */
-export async function rejoinMs(old: Member, primary: Member): Promise<number> {
-  const streams = `SELECT FROM pg_stat_replication WHERE application_name = $1 AND state = 'streaming'`
+export function rejoinMs(old: Member, primary: Member): Promise<number> {
+  return streamsAfterMs(old, primary, () => old.start())
+}
+
+/** Times how long it takes from `begin` until a new connection of this member streams. */
+export async function streamsAfterMs(member: Member, primary: Member, begin: () => Promise<unknown>): Promise<number> {
+  const streams = `SELECT FROM pg_stat_replication WHERE application_name = $1 AND state = 'streaming'
+    AND backend_start > (SELECT backend_start FROM pg_stat_activity WHERE pid = pg_backend_pid())`
   // A single session is used, because each login would take CPU time from the member that rejoins.
   const session = await Session.open(primary.server, HEAL_MS)
   try {
     const startedAt = performance.now()
-    await old.start()
-    await until(`${old.name} streams`, HEAL_MS, async () => (await session.query(streams, [old.name])).length > 0)
+    await begin()
+    const isStreaming = async (): Promise<boolean> => (await session.query(streams, [member.name])).length > 0
+    await until(`${member.name} streams`, REJOIN_LIMIT_MS, isStreaming)
     return Math.ceil(performance.now() - startedAt)
   } finally {
     session.destroy()

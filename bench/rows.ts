@@ -18,6 +18,8 @@ export interface Row {
 
 /** A hung disk is repaired after this time, unless commits have resumed. */
 export const HANG_MS = 45_000
+/** In the scenario `host-reboots`, the time from the loss of the host until its agent starts. */
+export const REBOOT_MS = 45_000
 export const DCS_OUTAGE_MS = 30_000
 /** In the scenario `second-loss`, the time from the new primary's first commit until its host is lost too. */
 export const SECOND_LOSS_MS = 300
@@ -39,10 +41,12 @@ export function seconds(ms: number): string {
 }
 
 /** What differs from the idle quick start's cluster. */
-export function specialOf({ load, busySeconds, dcs, timing, roundTripMs, settings }: Conditions): readonly string[] {
+export function specialOf(conditions: Conditions): readonly string[] {
+  const { load, busySeconds, scale, dcs, timing, roundTripMs, settings } = conditions
   const { ttl, loopWait, retryTimeout } = timing
   return [
     ...{ idle: [], mixed: ['mixed load'], busy: [`busy for ${busySeconds} s`] }[load],
+    ...(scale === undefined ? [] : [`scale ${scale}`]),
     ...(dcs === null ? [] : [`plain cluster with ${dcs === 'etcd' ? 'etcd v2' : dcs}`]),
     ...(roundTripMs === undefined ? [] : [`round trip of ${roundTripMs} ms`]),
     ...(isDeepStrictEqual(timing, DEFAULT_TIMING)

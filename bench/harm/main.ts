@@ -1,4 +1,4 @@
-import { cpSync, readFileSync } from 'node:fs'
+import { readFileSync } from 'node:fs'
 import { cpus } from 'node:os'
 import { join } from 'node:path'
 import { parseArgs } from 'node:util'
@@ -18,7 +18,7 @@ import { startHaproxy } from './haproxy.ts'
 import { equip, type HostGroups } from './host.ts'
 import { type Harm, measure } from './measure.ts'
 import { LOSSES, TROUBLES, type Trouble } from './troubles.ts'
-import { unitOf } from './unit.ts'
+import { copyKoffi, unitOf } from './unit.ts'
 
 const USAGE = `usage: npm run bench -- harm [OPTION]... [ROW]...
 
@@ -102,9 +102,7 @@ async function runSeries(
   const runs: Series['runs'][number][] = []
   let logged = watchLogs(members)
   try {
-    // The packages bring koffi, with which the agent locks its code.
-    for (const part of ['node_modules/koffi', 'node_modules/@koromix'])
-      cpSync(part, join(folder, part), { recursive: true })
+    copyKoffi(folder)
     for (const member of members) {
       const { name } = member
       const groups = {

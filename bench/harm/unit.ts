@@ -1,5 +1,7 @@
 // Starts an agent as systemd would from the packaged unit.
 import { spawnSync } from 'node:child_process'
+import { cpSync } from 'node:fs'
+import { join } from 'node:path'
 
 export interface Unit {
   /** The command prefix that applies the unit's priorities, limits and environment. */
@@ -46,6 +48,12 @@ export function unitOf(text: string): Unit {
   const [, amount, unit] = /^([\d.]+)(ms|s)?$/.exec(restart) ?? []
   if (amount === undefined) throw new Error(`RestartSec is "${restart}", expected a number of s or ms`)
   return { launcher, omitted, restartMs: Number(amount) * (unit === 'ms' ? 1 : 1000) }
+}
+
+/** The packages bring koffi, with which the agent locks its code. */
+export function copyKoffi(clusterFolder: string): void {
+  for (const part of ['node_modules/koffi', 'node_modules/@koromix'])
+    cpSync(part, join(clusterFolder, part), { recursive: true })
 }
 
 function prefixFor(key: string, value: string): readonly string[] | null {

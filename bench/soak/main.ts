@@ -1,29 +1,31 @@
 /**
- * The quick start's cluster under steady load and without faults, with backups, two routers and monitoring. Its database is larger than the
- * memory of a host. It prints the tables of results/soak.md, and exits with 1 after a failover, a restart or a lost row.
+ * The quick start's cluster under steady load and without faults, with backups, two routers, monitoring and bursts of busy queries. Its database is
+ * larger than the memory of a host. It prints the tables of results/soak.md, and exits with 1 after a failover, a restart, a suspension or a lost row.
  * Usage, as root in the project's folder, with Node.js 24: `npm run build && node bench/soak/main.ts [minutes]`
  */
-import { readdirSync } from 'node:fs'
+import { readdirSync, readFileSync } from 'node:fs'
 import { get } from 'node:https'
 import { loadavg } from 'node:os'
 import { type End, endAll, repeat } from '../../test/chaos/gray-faults.ts'
 import { tryMachine } from '../../test/chaos/machine.ts'
 import { backupFile, shareRepository } from '../../test/harness/backup-repository.ts'
+import { ControlGroup } from '../../test/harness/control-group.ts'
 import { run } from '../../test/harness/ctl.ts'
 import { DrillClients } from '../../test/harness/drill-clients.ts'
 import { isArmed } from '../../test/harness/fast-failover.ts'
 import type { Member } from '../../test/harness/member.ts'
 import { CURRENT_PATRONI } from '../../test/harness/patroni.ts'
-import { processTree, resourceUse } from '../../test/harness/processes.ts'
+import { resourceUse } from '../../test/harness/processes.ts'
 import { query } from '../../test/harness/sql.ts'
 import { sleep, until } from '../../test/harness/wait.ts'
 import { Bench, HEAL_MS, setParameters } from '../bench.ts'
 import { positive, say } from '../command-line.ts'
 import { DEFAULT_TIMING } from '../conditions.ts'
+import { countSuspensions } from '../harm/measure.ts'
+import { copyKoffi, unitOf } from '../harm/unit.ts'
 import { destroyAllOnInterrupt } from '../interrupt.ts'
 import { pgbench } from '../load.ts'
 import { startRouter } from '../router.ts'
-import { limitMemory } from './memory-limit.ts'
 
 const MINUTES = positive('minutes', process.argv[2] ?? '120')
 const ROWS = 12
@@ -32,6 +34,9 @@ const HOST_MB = 512
 const SCALE = 50
 const LOAD = '-n -c 4 -R 100 -b select-only@8 -b simple-update@2'
 const BACKUP = { full: '20 * * * *', incremental: '5,35,50 * * * *', test_restore: '40 * * * *', keep_full: 1 }
+const ROUND_TRIP_MS = 2
+const BURST = { everyMs: 300_000, sessions: 50 }
+const BUSY_QUERY = `DO $$ BEGIN WHILE clock_timestamp() < statement_timestamp() + '20 s' LOOP END LOOP; END $$`
 const COMMAND_MS = 1_200_000
 const LOOK_MS = 250
 
@@ -67,24 +72,32 @@ function usageOf(pid: number): string {
   return `${megabytes.join(' / ')}; ${readdirSync(`/proc/${pid}/fd`).length}`
 }
 
+async function burst({ server }: Member): Promise<void> {
+  const queries = Array.from({ length: BURST.sessions }, () => query(server, BUSY_QUERY, [], HEAL_MS))
+  counts.bursts += 1
+  counts.failedQueries += (await Promise.allSettled(queries)).filter(({ status }) => status === 'rejected').length
+}
+
 async function prepare(): Promise<void> {
+  const { launcher, omitted } = unitOf(readFileSync('examples/matriarch.service', 'utf8'))
+  if (omitted.length > 0) say(`These lines of the unit are not in effect: ${omitted.join(', ')}.\n`)
+  copyKoffi(cluster.folder)
   for (const member of cluster.members) {
+    const group = new ControlGroup('memory', member.name)
+    groups.push(group)
+    group.set('memory.limit_in_bytes', `${HOST_MB}M`)
+    member.launcher = [...group.launcher, ...launcher]
     member.addEnvironment(envOf(member))
     setParameters(member, { max_wal_size: '1GB' })
   }
   shareRepository(cluster)
-  // An agent gets its limit before it starts PostgreSQL.
-  const limited = cluster.members.map(async (member) => {
-    const pid = await until(`the agent of ${member.name} runs`, HEAL_MS, () => member.agentPid ?? false)
-    groups.push(limitMemory(member.name, processTree(pid), HOST_MB))
-  })
-  await Promise.all([bench.start(), ...limited])
+  await bench.start()
   await pgbench(await bench.healthy(), ['-i', '-q', '-I', 'dtGvp', '-s', String(SCALE)])
   await mustRun('backups', '--make', 'full', '--wait')
   await bench.ready()
 }
 
-/** @returns whether the same postmaster was primary throughout, and no row was lost */
+/** @returns whether the same postmaster was primary throughout and never suspended, and no row was lost */
 async function soak(): Promise<boolean> {
   const primary = await bench.healthy()
   const [first, second] = [await startRouter(cluster, primary, 'app1'), await startRouter(cluster, primary, 'app2')]
@@ -98,7 +111,10 @@ async function soak(): Promise<boolean> {
   const load = pgbench({ server: second.address }, words, MINUTES * 60_000 + HEAL_MS).catch((error: unknown) => ({
     stdout: `FAILED: ${String(error)}`,
   }))
+  const suspensions = countSuspensions(primary.postmasterPid() ?? 0)
   const watchers = [
+    suspensions.stop,
+    repeat(BURST.everyMs, () => burst(primary)),
     poll('/primary', 3000),
     poll('/metrics', 15_000),
     repeat(LOOK_MS, async () => (counts.unarmedMs += isArmed(primary) ? 0 : LOOK_MS)),
@@ -122,21 +138,29 @@ async function soak(): Promise<boolean> {
   const { stdout: report } = await load
   const kinds = [...new Set(warnings.flat().map((line) => line.replace(/\d+/g, 'N')))]
   say(`\nFailover or restart: ${isSame ? 'none' : 'YES'}. Times with two writers: ${twoWriters.length}.`)
+  say(`${suspensions.count()} suspensions. ${counts.bursts} bursts, in which ${counts.failedQueries} queries failed.`)
   say(`${acknowledged} rows acknowledged, ${lost} lost; the longest gap was ${clients.outageMs(startedAt)} ms.`)
   say(`Unarmed for ${counts.unarmedMs / 1000} s. ${counts.unanswered} requests of the monitoring failed.`)
   say(`\n${report}\n${await mustRun('backups')}\nstatus warned ${warnings.length} times.\n${kinds.join('\n')}`)
   say(`The leader's warnings:\n${(primary.logSince(logFrom).match(/.*(WARNING|ERROR): .*/g) ?? []).join('\n')}`)
-  return isSame && lost === 0 && twoWriters.length === 0 && !report.startsWith('FAILED')
+  return isSame && suspensions.count() === 0 && lost === 0 && twoWriters.length === 0 && !report.startsWith('FAILED')
 }
 
-const counts = { unarmedMs: 0, unanswered: 0 }
+const counts = { unarmedMs: 0, unanswered: 0, bursts: 0, failedQueries: 0 }
 /** The first lines of the items of each `status` that has warned. */
 const warnings: (readonly string[])[] = []
-const [ends, groups]: [End[], (() => Promise<unknown>)[]] = [[], []]
+const [ends, groups]: [End[], ControlGroup[]] = [[], []]
 const bench = await Bench.create(
   {
     agent: 'matriarch',
-    conditions: { load: 'idle', busySeconds: 0, dcs: null, timing: DEFAULT_TIMING, settings: { backup: BACKUP } },
+    conditions: {
+      load: 'idle',
+      busySeconds: 0,
+      dcs: null,
+      timing: DEFAULT_TIMING,
+      roundTripMs: ROUND_TRIP_MS,
+      settings: { backup: BACKUP },
+    },
     members: 3,
     patroniVersion: CURRENT_PATRONI,
     withRouter: false,
@@ -151,7 +175,7 @@ const { cluster } = bench
 const close = async (): Promise<void> => {
   await endAll(...ends.splice(0))()
   await bench.close()
-  for (const remove of groups.splice(0)) await remove()
+  for (const group of groups.splice(0)) await group.remove()
 }
 destroyAllOnInterrupt(() => [cluster.folder], cluster.ended, close)
 try {
