@@ -1,17 +1,32 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { longAction } from '../../cluster/reports/long-action.ts'
+import type { WalDoubt } from '../../cluster/wal/wal-end.ts'
 import { Scene } from '../testing/scene.ts'
 import { NEW_COPY } from './wal-doubt.ts'
 
-test('a new copy that has caught up may lead although it is still copying logical slots, but not while it is replaced', async () => {
-  const doubtDuring = async (action: 'copy_logical_slots' | 'reinitialize'): Promise<unknown> => {
-    const s = new Scene().leader('b').config({ synchronous_mode: true })
-    s.keys.set('sync', JSON.stringify({ leader: 'b', sync_standby: 'a' }))
-    await s.ha.recovery.writeDoubt(NEW_COPY)
-    s.ha.actions.begin(longAction(action), () => new Promise(() => {}))
+/** The only synchronous standby may lack WAL, and is behind the position that the leader has published. */
+async function behind(doubt: WalDoubt): Promise<Scene> {
+  const s = new Scene().leader('b').config({ synchronous_mode: true })
+  s.keys.set('sync', JSON.stringify({ leader: 'b', sync_standby: 'a' }))
+  s.keys.set('status', JSON.stringify({ optime: 2 ** 40 }))
+  await s.ha.recovery.writeDoubt(doubt)
+  return s
+}
+
+test('a new copy restarts for its logical slots only after it has caught up, so that it can lead after that restart', async () => {
+  const s = await behind(NEW_COPY)
+  Object.assign(s.ha.slots, { sync: async () => ['changes'], copyLogical: () => new Promise(() => {}) })
+  await s.cycle()
+  assert.deepEqual([s.server.doubt, s.ha.actions.running?.kind], [NEW_COPY, undefined])
+  s.keys.set('status', JSON.stringify({ optime: 1 }))
+  await s.cycle()
+  assert.deepEqual([s.server.doubt, s.ha.actions.running?.kind], [null, 'copy_logical_slots'])
+})
+
+test('a synchronous standby that has lost WAL, like a new copy, looks again within a second whether it has caught up', async () => {
+  for (const doubt of [NEW_COPY, { kind: 'lost', evidence: 'its disk was reverted' } as const]) {
+    const s = await behind(doubt)
     await s.cycle()
-    return s.server.doubt
+    assert.equal(s.ha.alarm.at, s.ha.clock.now() + 1000, doubt.kind)
   }
-  assert.deepEqual([await doubtDuring('copy_logical_slots'), await doubtDuring('reinitialize')], [null, NEW_COPY])
 })

@@ -7,7 +7,7 @@ import { isReliedOn } from './wal-check-plan.ts'
 
 export type DoubtScope = Pick<Cycle, 'memory' | 'recovery' | 'problems' | 'log'>
 
-/** A failover cannot count on a new copy until it streams, so the agent checks that more often than `loop_wait`. */
+/** A failover cannot count on a member that may lack WAL until it streams, so the agent checks that more often than `loop_wait`. */
 const POLL_MS = 1000
 
 const STAYS_OUT = 'It neither votes nor leads until it has streamed from a primary'
@@ -51,8 +51,9 @@ export async function settleDoubt(
   const isLed = leaderRole === 'primary' || leaderRole === 'standby_leader'
   const hasCaughtUp = seen !== null && streamedTimeline(seen) !== null && walPosition(seen) >= view.status.lastLsn
   // The marker is needless once the `sync` key does not name this member, because the primary names it again only after it has caught up.
-  const isMoot = (doubt.kind === 'copy' || doubt.kind === 'lost') && !isReliedOn(c, name)
+  const isOnlyBehind = doubt.kind === 'copy' || doubt.kind === 'lost'
+  const isMoot = isOnlyBehind && !isReliedOn(c, name)
   const isRefilled = doubt.kind !== 'unreadable primary' && isLed && hasCaughtUp
   if (seen?.inRecovery === false || isMoot || isRefilled) await setDoubt(c, null)
-  else if (seen !== null && doubt.kind === 'copy') c.alarm.set(later(c.clock.now(), POLL_MS))
+  else if (isOnlyBehind && c.postgres.isAlive()) c.alarm.set(later(c.clock.now(), POLL_MS))
 }

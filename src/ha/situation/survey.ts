@@ -75,8 +75,6 @@ async function examineProcess(c: Cycle): Promise<Found | null> {
   const isStuck = postgres.hasKilledProcesses === true
   if (!isStuck && actions.running) await endWaitToFollow(c)
   const action = actions.running
-  // A new copy streams while it fetches WAL for its logical slots, and the leader may already rely on it as the only synchronous standby.
-  if (!isStuck && action?.kind === 'copy_logical_slots') await settleDoubt(c)
   // A long action keeps the server's state up to date itself. In a pause a start is the DBA's, and the agent does not wait for it.
   const isFree = !isStuck && !action
   if (isFree && c.settings.paused) postgres.settle('stopped')
