@@ -1,7 +1,7 @@
 import { bestCopy, betterCopyStarts } from './best-copy.ts'
 import { catchUpFirst } from './catch-up.ts'
 import type { OwnFacts, RaceFacts } from './facts.ts'
-import { fitGoFirst } from './head-start.ts'
+import { fitGoFirst, silentCopyGoesFirst } from './head-start.ts'
 import { outdatedDcs, outdatedRequest, unconfirmedSyncKey } from './outdated-dcs.ts'
 import {
   consentFromBeforeTheStart,
@@ -56,6 +56,7 @@ export const RACE_RULES: Readonly<Record<Contest, readonly RaceRule[]>> = {
     betterCopyStarts,
     bestCopy,
     othersMayReturn,
+    silentCopyGoesFirst,
     fitGoFirst,
     slotsGoFirst,
   ],

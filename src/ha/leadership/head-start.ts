@@ -1,7 +1,9 @@
-import { failoverPriority } from '../../cluster/keys/tags.ts'
+import { failoverPriority, isNofailover } from '../../cluster/keys/tags.ts'
 import { unfitness, unfitnessWords } from '../../cluster/reports/fitness.ts'
 import { waitLimitMs } from '../../cluster/reports/waits.ts'
 import { later } from '../../cluster/time.ts'
+import { isSyncActive } from '../sync/active.ts'
+import { isAhead } from './comparison.ts'
 import type { RaceFacts } from './facts.ts'
 import { otherMembers, withEveryCommit } from './known-members.ts'
 import { inability } from './member-rules.ts'
@@ -53,5 +55,27 @@ export const fitGoFirst: RaceRule = {
     const { view, name } = facts
     const isBetter = (rival: string): boolean => unfitness(view, rival).length < unfitness(view, name).length
     return headStart(facts, isBetter, { lack: unfitnessWords(view, name), merit: 'fewer defects' })
+  },
+}
+
+export const silentCopyGoesFirst: RaceRule = {
+  name: 'in asynchronous mode a silent standby that has published more WAL gets a head start',
+  // Example: standby C reaches the DCS but no other member, while B streams on. When the leader is lost, neither can ask the other.
+  prevents: 'A standby that is cut off from the others takes over, and loses commits that another standby has.',
+  judge(facts) {
+    const { position, view, answers, settings, freeSince } = facts
+    if (position === null || isSyncActive(facts) || settings.standbyCluster) return null
+    const better = view.members.find(
+      ({ name, data: { role, tags, xlogLocation, timeline } }) =>
+        role === 'replica' &&
+        !isNofailover(tags) &&
+        answers.some((peer) => peer.name === name && peer.kind === 'unreachable' && !peer.stopped) &&
+        xlogLocation !== null &&
+        isAhead({ lsn: xlogLocation, timeline }, position),
+    )
+    if (!better) return null
+    const because = `${better.name} does not answer, but has published more WAL`
+    const text = `Leaving the lock to ${better.name} for at most ${waitLimitMs('head start', settings) / 1000} s: it does not answer, but has published more WAL`
+    return waitAtMost('head start', freeSince, facts, because, info(text))
   },
 }

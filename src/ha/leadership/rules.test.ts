@@ -14,6 +14,7 @@ import { elect, RACE_RULES } from './contests.ts'
 import { NO_TRUST } from './dcs-trust.ts'
 import { areAnswersEnough } from './enough-answers.ts'
 import type { OwnFacts, RaceFacts } from './facts.ts'
+import { silentCopyGoesFirst } from './head-start.ts'
 import { outdatedDcs } from './outdated-dcs.ts'
 import { OWN_RULES } from './own-rules.ts'
 import { unknownToSuspendedPrimary } from './race-rules.ts'
@@ -92,6 +93,10 @@ const STANDBY = {
 } as const
 
 const PRIMARY: Partial<OwnFacts> = { server: { kind: 'primary', timeline: timeline(1), systemIdentifier: SYSTEM_ID } }
+/** The key of member `c` says that it is a standby with more WAL than `a`. */
+const cAhead = (more: JsonObject = {}): JsonObject => ({
+  'members/c': { api_url: 'http://c:8008/', role: 'replica', xlog_location: 1001, timeline: 1, ...more },
+})
 const HISTORY = [[1, 600, 'no recovery target specified']]
 const FAILSAFE = { failsafe_mode: true }
 const SYNC = { synchronous_mode: true }
@@ -284,6 +289,10 @@ const CASES: Readonly<Record<string, { readonly decides: Situation; readonly sil
     decides: { keys: A_IS_UNFIT },
     silent: { keys: A_IS_UNFIT, b: { lsn: walEnd(999) }, c: { lsn: walEnd(999) } },
   },
+  'in asynchronous mode a silent standby that has published more WAL gets a head start': {
+    decides: { keys: cAhead(), c: null },
+    silent: { keys: cAhead({ xlog_location: 1000 }), c: null },
+  },
   'not even an order makes a second primary': {
     decides: { keys: ORDER, b: { inRecovery: false } },
     silent: { keys: ORDER, b: { lsn: walEnd(5000) } },
@@ -428,4 +437,17 @@ test('after the 20 s wait for returning members, a member still gives a head sta
   }
   for (const keys of [onlyCIsInTheLastSite, ONLY_C_HAS_SLOT])
     assert.deepEqual([leads(20_000, keys), leads(43_000, keys)], [false, true])
+})
+
+test('a silent standby gets a head start of 3 s, and only if its key shows a standby that may lead with more WAL', () => {
+  const waits = (key: JsonObject, more: Situation = {}): boolean =>
+    silentCopyGoesFirst.judge(situation({ c: null, ...more, keys: { ...cAhead(key), ...more.keys } })) !== null
+  assert.equal(waits({}, { facts: { freeSince: (NOW - 2999) as Instant } }), true)
+  assert.equal(waits({}, { facts: { freeSince: (NOW - 3000) as Instant } }), false)
+  for (const key of [{ role: 'primary' }, { tags: { nofailover: true } }, { xlog_location: null }])
+    assert.equal(waits(key), false, JSON.stringify(key))
+  assert.equal(waits({}, { facts: { position: { lsn: walEnd(1000), timeline: timeline(2), cameBy: null } } }), false)
+  assert.equal(waits({}, { c: { kind: 'unreachable', stopped: true } }), false)
+  assert.equal(waits({}, { config: SYNC, keys: { sync: SNAPSHOT.sync } }), false)
+  assert.equal(waits({}, { config: { standby_cluster: { host: 'far' } } }), false)
 })
