@@ -60,7 +60,7 @@ test('the cluster is not blamed for the part of an outage during a fault under w
   assert.equal(outages([1, 22], [fault(2, 20, { members: ['n1'], isUnavoidable: true })])[0]?.owed, 2)
 })
 
-test('when an outage in strict mode is judged, a former primary is treated as absent until it streams again, but a standby only while its fault lasts', () => {
+test('when an outage in strict mode is judged, a former primary or an erased member is treated as absent until it streams again, but another standby only while its fault lasts', () => {
   const streams = [
     { at: 0, primary: 'n1', replicas: ['n2', 'n3'] },
     { at: 5000, primary: 'n2', replicas: ['n3'] },
@@ -71,4 +71,6 @@ test('when an outage in strict mode is judged, a former primary is treated as ab
   assert.equal(owed(primaryLost), 53, 'one former primary leaves a standby')
   assert.equal(owed(primaryLost, fault(7, 20, { members: ['n3'] })), 40)
   assert.equal(owed(primaryLost, fault(7, 20, { members: ['n2'] })), 10)
+  const afterLossOf = (kind: string) => owed(fault(6, 7, { kind, members: ['n1'] }), fault(8, 60, { members: ['n3'] }))
+  assert.deepEqual([afterLossOf('power-loss'), afterLossOf('rebuild-minority')], [52, 10])
 })

@@ -30,17 +30,22 @@ export function outagesOf(history: History, faults: readonly FaultRecord[], size
   })
 }
 
+/** A member whose disk was erased neither confirms commits nor votes in Raft until the others have filled it again. */
+const ERASING = new Set(['rebuild-minority', 'power-loss-in-copy'])
+
 /**
- * Extends each fault of a primary until that member is seen to stream or to lead again. In strict mode commits need a standby, and a former primary
- * cannot be one until it has been rewound. The run's time limit for becoming healthy again bounds that extension.
+ * Extends each fault of a primary, and each that erases a disk, until that member is seen to stream or to lead again. In strict mode commits need
+ * a standby, and a former primary cannot be one until it has been rewound. The run's time limit for becoming healthy again bounds that extension.
  */
 export function untilRejoined(faults: readonly FaultRecord[], streams: readonly Stream[]): readonly FaultRecord[] {
   return faults.flatMap((fault) => {
     const former = streams.findLast(({ at }) => at <= fault.from)?.primary
-    if (former === undefined || !fault.members.includes(former)) return [fault]
-    const back = streams.find(({ at, primary, replicas }) => at > fault.to && [primary, ...replicas].includes(former))
-    const rejoining = { ...fault, kind: 'rejoining', on: former, members: [former], isUnavoidable: false }
-    return [fault, { ...rejoining, to: back?.at ?? fault.to }]
+    const away = fault.members.filter((name) => name === former || ERASING.has(fault.kind))
+    const rejoining = away.map((name): FaultRecord => {
+      const back = streams.find(({ at, primary, replicas }) => at > fault.to && [primary, ...replicas].includes(name))
+      return { ...fault, kind: 'rejoining', on: name, members: [name], isUnavoidable: false, to: back?.at ?? fault.to }
+    })
+    return [fault, ...rejoining]
   })
 }
 
