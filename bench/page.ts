@@ -92,7 +92,7 @@ Every run is in [failover.jsonl](failover.jsonl). A cell counts the runs of the 
 
 /** The page explains only the terms that its tables use. */
 const TERMS: Readonly<Record<string, string>> = {
-  busy: "pgbench scale 50 (750 MB) or the given one, on the machine's disk, `shared_buffers` 1 GB, a checkpoint, and then 1,000 transactions a second until the event is over. The table has the rate that was reached and the WAL since the checkpoint.",
+  busy: "pgbench scale 50 (750 MB) or the given one, on the machine's disk, `shared_buffers` 1 GB, a checkpoint, and then 1,000 transactions a second until the event is over. The table has the rate that was reached and the WAL since the checkpoint. Under either agent, `pg_rewind` takes the largest part of a rejoin. Scale 540 is 8 GB, so the three copies do not fit into the machine's memory.",
   'mixed load':
     'Half of the runs have `pgbench -N` at 200 transactions a second. A third have short queries on each standby, and a third have a transaction there that blocks replay. In a third, 2 % of the packets between the hosts are dropped.',
   'plain cluster': 'Three members with asynchronous replication and without TLS, in place of the files of `init`.',
