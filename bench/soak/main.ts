@@ -16,7 +16,7 @@ import { isArmed } from '../../test/harness/fast-failover.ts'
 import type { Member } from '../../test/harness/member.ts'
 import { CURRENT_PATRONI } from '../../test/harness/patroni.ts'
 import { resourceUse } from '../../test/harness/processes.ts'
-import { query } from '../../test/harness/sql.ts'
+import { query, Session } from '../../test/harness/sql.ts'
 import { sleep, until } from '../../test/harness/wait.ts'
 import { Bench, HEAL_MS, setParameters } from '../bench.ts'
 import { positive, say } from '../command-line.ts'
@@ -73,9 +73,17 @@ function usageOf(pid: number): string {
 }
 
 async function burst({ server }: Member): Promise<void> {
-  const queries = Array.from({ length: BURST.sessions }, () => query(server, BUSY_QUERY, [], HEAL_MS))
-  counts.bursts += 1
-  counts.failedQueries += (await Promise.allSettled(queries)).filter(({ status }) => status === 'rejected').length
+  const sessions: Session[] = []
+  try {
+    // Logins at the same time would hold up this process, and with it the clients that measure.
+    while (sessions.length < BURST.sessions) sessions.push(await Session.open(server, HEAL_MS))
+    await Promise.all(sessions.map((session) => session.query(BUSY_QUERY, [], HEAL_MS)))
+    counts.bursts += 1
+  } catch (error) {
+    say(`A burst failed: ${String(error)}`)
+  } finally {
+    for (const session of sessions) session.destroy()
+  }
 }
 
 async function prepare(): Promise<void> {
@@ -138,7 +146,7 @@ async function soak(): Promise<boolean> {
   const { stdout: report } = await load
   const kinds = [...new Set(warnings.flat().map((line) => line.replace(/\d+/g, 'N')))]
   say(`\nFailover or restart: ${isSame ? 'none' : 'YES'}. Times with two writers: ${twoWriters.length}.`)
-  say(`${suspensions.count()} suspensions. ${counts.bursts} bursts, in which ${counts.failedQueries} queries failed.`)
+  say(`${suspensions.count()} suspensions. ${counts.bursts} bursts ran to their end.`)
   say(`${acknowledged} rows acknowledged, ${lost} lost; the longest gap was ${clients.outageMs(startedAt)} ms.`)
   say(`Unarmed for ${counts.unarmedMs / 1000} s. ${counts.unanswered} requests of the monitoring failed.`)
   say(`\n${report}\n${await mustRun('backups')}\nstatus warned ${warnings.length} times.\n${kinds.join('\n')}`)
@@ -146,7 +154,7 @@ async function soak(): Promise<boolean> {
   return isSame && suspensions.count() === 0 && lost === 0 && twoWriters.length === 0 && !report.startsWith('FAILED')
 }
 
-const counts = { unarmedMs: 0, unanswered: 0, bursts: 0, failedQueries: 0 }
+const counts = { unarmedMs: 0, unanswered: 0, bursts: 0 }
 /** The first lines of the items of each `status` that has warned. */
 const warnings: (readonly string[])[] = []
 const [ends, groups]: [End[], ControlGroup[]] = [[], []]
