@@ -18,7 +18,7 @@ export function watchElections(stores: readonly Etcd[], elected: (store: Etcd) =
   return endAll(...stores.map((store) => repeat(LOOK_EVERY_MS, () => look(store))))
 }
 
-/** An election disables nobody, but like a new fault it restarts the count of an outage. */
+/** The checker restarts its count of an outage when etcd elects a leader, as after a new fault, but counts no member or etcd server as faulty. */
 export function electionAt(from: Moment, on: string): FaultRecord {
   return { number: 0, kind: 'etcd-election', on, from, to: from + 1, members: [], stores: [], isUnavoidable: false }
 }

@@ -22,7 +22,7 @@ export async function copyMissingSlots(
 ): Promise<CycleResult | null> {
   const { actions, settings, slots } = c
   // Copying a slot restarts the server. A member that may lack WAL first has to stream: the leader may rely on it as its only synchronous
-  // standby, and once the leader is lost it can no longer prove that it has caught up.
+  // standby, and once the leader is lost, that standby can no longer prove that it has caught up.
   if (settings.paused || actions.running || c.memory.wal.doubt !== null) return null
   const leader = leaderMember(c.view)
   if (missing.length === 0 || !leader || isFailsafeActive(c) || (await isPrimary(c))) return null
