@@ -229,16 +229,20 @@ async function rejoinDeposed(bench: Bench): Promise<Figures> {
   return figures
 }
 
+/** This allows for a copy of several gigabytes. */
+const COPY_LIMIT_MS = 900_000
+
 /** A standby gets a new copy while the clients write. */
 async function copyAnew(bench: Bench): Promise<Figures> {
   let copyMs = Number.NaN
   const figures = await probe(bench, {
     act: async (primary) => {
       const standby = bench.cluster.members.find((member) => member !== primary) ?? primary
-      copyMs = await streamsAfterMs(standby, primary, async () => {
+      const reinitialize = async (): Promise<void> => {
         const answer = await standby.rest('POST', '/reinitialize', {}, HEAL_MS)
         if (answer?.status !== 200) throw new Error(`reinitialize: ${answer?.status} ${answer?.text}`)
-      })
+      }
+      copyMs = await streamsAfterMs(standby, primary, reinitialize, COPY_LIMIT_MS)
     },
     inPlace: true,
   })

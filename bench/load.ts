@@ -74,3 +74,8 @@ export async function startLoad(primary: Member, { load, busySeconds }: Conditio
     throw error
   }
 }
+
+/** A query that keeps one CPU busy by repeating `statement`. */
+export function busyLoop(seconds: number, statement = 'NULL'): string {
+  return `DO $$ BEGIN WHILE clock_timestamp() < now() + '${seconds} s' LOOP ${statement}; END LOOP; END $$`
+}

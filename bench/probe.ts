@@ -13,8 +13,7 @@ import { startMix } from './mix.ts'
 import type { Figures } from './run.ts'
 
 const OUTAGE_LIMIT_MS = 120_000
-/** This allows for a copy of several gigabytes. */
-const REJOIN_LIMIT_MS = 900_000
+const REJOIN_LIMIT_MS = 180_000
 /** The sessions of a killed postmaster end within this time. */
 const AFTERMATH_MS = 100
 /** Fast failover counts as armed again when it has stayed so for this long. */
@@ -126,7 +125,12 @@ export function rejoinMs(old: Member, primary: Member): Promise<number> {
 }
 
 /** Times how long it takes from `begin` until a new connection of this member streams. */
-export async function streamsAfterMs(member: Member, primary: Member, begin: () => Promise<unknown>): Promise<number> {
+export async function streamsAfterMs(
+  member: Member,
+  primary: Member,
+  begin: () => Promise<unknown>,
+  limitMs = REJOIN_LIMIT_MS,
+): Promise<number> {
   const streams = `SELECT FROM pg_stat_replication WHERE application_name = $1 AND state = 'streaming'
     AND backend_start > (SELECT backend_start FROM pg_stat_activity WHERE pid = pg_backend_pid())`
   // A single session is used, because each login would take CPU time from the member that rejoins.
@@ -135,7 +139,7 @@ export async function streamsAfterMs(member: Member, primary: Member, begin: () 
     const startedAt = performance.now()
     await begin()
     const isStreaming = async (): Promise<boolean> => (await session.query(streams, [member.name])).length > 0
-    await until(`${member.name} streams`, REJOIN_LIMIT_MS, isStreaming)
+    await until(`${member.name} streams`, limitMs, isStreaming)
     return Math.ceil(performance.now() - startedAt)
   } finally {
     session.destroy()

@@ -10,7 +10,7 @@ import { asUser, serverUser } from '../../test/harness/server-user.ts'
 import { Session } from '../../test/harness/sql.ts'
 import { sleep } from '../../test/harness/wait.ts'
 import { HEAL_MS } from '../bench.ts'
-import { pgbench } from '../load.ts'
+import { busyLoop, pgbench } from '../load.ts'
 import type { HostGroups } from './host.ts'
 
 const LOAD_SECONDS = 12
@@ -41,8 +41,6 @@ export interface Trouble {
 
 const ballast = (rows: number): string =>
   `TABLE ballast AS SELECT generate_series(1, ${rows}) AS id, repeat('x', 1000) AS filler`
-const loop = (statement: string): string =>
-  `DO $$ BEGIN WHILE clock_timestamp() < now() + '${LOAD_SECONDS} s' LOOP ${statement}; END LOOP; END $$`
 
 export const TROUBLES: Readonly<Record<string, Trouble>> = {
   cpu: { title: '150 busy queries', sessions: 150, run: burnCpu },
@@ -66,7 +64,11 @@ export const TROUBLES: Readonly<Record<string, Trouble>> = {
     sessions: 4,
     setup: `CREATE UNLOGGED ${ballast(200_000)}; SELECT count(*) FROM ballast`,
     run: (stage) =>
-      withPageCache(stage, 30, `SET max_parallel_workers_per_gather = 0; ${loop('PERFORM count(*) FROM ballast')}`),
+      withPageCache(
+        stage,
+        30,
+        `SET max_parallel_workers_per_gather = 0; ${busyLoop(LOAD_SECONDS, 'PERFORM count(*) FROM ballast')}`,
+      ),
   },
   connection_storm: { title: '100 clients connect for each query', run: storm },
   slow_fsync: {
@@ -103,7 +105,7 @@ async function burnCpu({ primary, runInAll }: Stage): Promise<string> {
   const file = `/proc/${primary.agentPid}/schedstat`
   const waitedSeconds = (): number => Number(readFileSync(file, 'utf8').split(' ')[1]) / 1e9
   const before = waitedSeconds()
-  await runInAll(loop('NULL'))
+  await runInAll(busyLoop(LOAD_SECONDS))
   return `the agent's main thread waited ${(waitedSeconds() - before).toFixed(1)} s for a CPU`
 }
 

@@ -24,7 +24,7 @@ import { DEFAULT_TIMING } from '../conditions.ts'
 import { countSuspensions } from '../harm/measure.ts'
 import { copyKoffi, unitOf } from '../harm/unit.ts'
 import { destroyAllOnInterrupt } from '../interrupt.ts'
-import { pgbench } from '../load.ts'
+import { busyLoop, pgbench } from '../load.ts'
 import { startRouter } from '../router.ts'
 
 const MINUTES = positive('minutes', process.argv[2] ?? '120')
@@ -35,8 +35,7 @@ const SCALE = 50
 const LOAD = '-n -c 4 -R 100 -b select-only@8 -b simple-update@2'
 const BACKUP = { full: '20 * * * *', incremental: '5,35,50 * * * *', test_restore: '40 * * * *', keep_full: 1 }
 const ROUND_TRIP_MS = 2
-const BURST = { everyMs: 300_000, sessions: 50 }
-const BUSY_QUERY = `DO $$ BEGIN WHILE clock_timestamp() < statement_timestamp() + '20 s' LOOP END LOOP; END $$`
+const BURST = { everyMs: 300_000, sessions: 50, seconds: 20 }
 const COMMAND_MS = 1_200_000
 const LOOK_MS = 250
 
@@ -77,9 +76,10 @@ async function burst({ server }: Member): Promise<void> {
   try {
     // Logins at the same time would hold up this process, and with it the clients that measure.
     while (sessions.length < BURST.sessions) sessions.push(await Session.open(server, HEAL_MS))
-    await Promise.all(sessions.map((session) => session.query(BUSY_QUERY, [], HEAL_MS)))
+    await Promise.all(sessions.map((session) => session.query(busyLoop(BURST.seconds), [], HEAL_MS)))
     counts.bursts += 1
   } catch (error) {
+    counts.failedBursts += 1
     say(`A burst failed: ${String(error)}`)
   } finally {
     for (const session of sessions) session.destroy()
@@ -105,7 +105,7 @@ async function prepare(): Promise<void> {
   await bench.ready()
 }
 
-/** @returns whether the same postmaster was primary throughout and never suspended, and no row was lost */
+/** @returns whether the same postmaster was primary throughout and never suspended, no row was lost, and the load ran to its end */
 async function soak(): Promise<boolean> {
   const primary = await bench.healthy()
   const [first, second] = [await startRouter(cluster, primary, 'app1'), await startRouter(cluster, primary, 'app2')]
@@ -151,10 +151,11 @@ async function soak(): Promise<boolean> {
   say(`Unarmed for ${counts.unarmedMs / 1000} s. ${counts.unanswered} requests of the monitoring failed.`)
   say(`\n${report}\n${await mustRun('backups')}\nstatus warned ${warnings.length} times.\n${kinds.join('\n')}`)
   say(`The leader's warnings:\n${(primary.logSince(logFrom).match(/.*(WARNING|ERROR): .*/g) ?? []).join('\n')}`)
-  return isSame && suspensions.count() === 0 && lost === 0 && twoWriters.length === 0 && !report.startsWith('FAILED')
+  const hasLoadFailed = report.startsWith('FAILED') || counts.failedBursts > 0
+  return isSame && suspensions.count() === 0 && lost === 0 && twoWriters.length === 0 && !hasLoadFailed
 }
 
-const counts = { unarmedMs: 0, unanswered: 0, bursts: 0 }
+const counts = { unarmedMs: 0, unanswered: 0, bursts: 0, failedBursts: 0 }
 /** The first lines of the items of each `status` that has warned. */
 const warnings: (readonly string[])[] = []
 const [ends, groups]: [End[], ControlGroup[]] = [[], []]
