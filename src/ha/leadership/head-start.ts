@@ -24,8 +24,8 @@ export function headStart(
 ): Ruling | null {
   const { name, tags, position, answers, request, freeSince, settings } = facts
   // After an outage of all members, each member that returns first waits for the others. The better member may return at the very end of this
-  // member's wait, and then waits as long itself, so that time counts twice.
-  const delayMs = 2 * returnWaitMs(facts)
+  // member's wait, and then waits as long itself, so that time counts twice. The better member also waits for a silent standby that is ahead.
+  const delayMs = 2 * returnWaitMs(facts) + (silentStandbyAhead(facts) ? waitLimitMs('head start', settings) : 0)
   if (position === null || lack === null) return null
   const rivals = withEveryCommit(facts, otherMembers(facts)).map((member) => member.name)
   // The user's preferences come first, so a rival in a worse site or with a lower `failover_priority` gets no head start.
@@ -63,19 +63,24 @@ export const silentCopyGoesFirst: RaceRule = {
   // Example: standby C reaches the DCS but no other member, while B streams on. When the leader is lost, neither can ask the other.
   prevents: 'A standby that is cut off from the others takes over, and loses commits that another standby has.',
   judge(facts) {
-    const { position, view, answers, settings, freeSince } = facts
-    if (position === null || isSyncActive(facts) || settings.standbyCluster) return null
-    const better = view.members.find(
-      ({ name, data: { role, tags, xlogLocation, timeline } }) =>
-        role === 'replica' &&
-        !isNofailover(tags) &&
-        answers.some((peer) => peer.name === name && peer.kind === 'unreachable' && !peer.stopped) &&
-        xlogLocation !== null &&
-        isAhead({ lsn: xlogLocation, timeline }, position),
-    )
+    const { settings, freeSince } = facts
+    const better = silentStandbyAhead(facts)
     if (!better) return null
-    const because = `${better.name} does not answer, but has published more WAL`
-    const text = `Leaving the lock to ${better.name} for at most ${waitLimitMs('head start', settings) / 1000} s: it does not answer, but has published more WAL`
+    const because = `${better} does not answer, but has published more WAL`
+    const text = `Leaving the lock to ${better} for at most ${waitLimitMs('head start', settings) / 1000} s: it does not answer, but has published more WAL`
     return waitAtMost('head start', freeSince, facts, because, info(text))
   },
+}
+
+function silentStandbyAhead(facts: RaceFacts): string | undefined {
+  const { position, view, answers, settings } = facts
+  if (position === null || isSyncActive(facts) || settings.standbyCluster) return undefined
+  return view.members.find(
+    ({ name, data: { role, tags, xlogLocation, timeline } }) =>
+      role === 'replica' &&
+      !isNofailover(tags) &&
+      answers.some((peer) => peer.name === name && peer.kind === 'unreachable' && !peer.stopped) &&
+      xlogLocation !== null &&
+      isAhead({ lsn: xlogLocation, timeline }, position),
+  )?.name
 }

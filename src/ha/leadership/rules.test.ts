@@ -451,3 +451,12 @@ test('a silent standby gets a head start of 3 s, and only if its key shows a sta
   assert.equal(waits({}, { config: SYNC, keys: { sync: SNAPSHOT.sync } }), false)
   assert.equal(waits({}, { config: { standby_cluster: { host: 'far' } } }), false)
 })
+
+test('the head start of a member with the logical slots begins when that of a silent standby ends', () => {
+  const leads = (freeMs: number): boolean => {
+    const silentB = { 'members/b': cAhead()['members/c'] ?? null }
+    const facts = { freeSince: (NOW - freeMs) as Instant }
+    return elect(situation({ keys: { ...ONLY_C_HAS_SLOT, ...silentB }, b: null, facts })).verdict !== 'stand-back'
+  }
+  assert.deepEqual([3000, 5999, 6000].map(leads), [false, false, true])
+})
