@@ -68,15 +68,19 @@ told(
   'when the agent of a Patroni primary is killed, Matriarch replicas do not take over while its server runs, even if that server refuses their logins',
   async () => {
     const { leader, replicas } = await both.become('pmm')
-    const logged = async (line: string, happens: () => unknown): Promise<void> => {
+    const seeItAlive = async (): Promise<void> => {
       const sizes = replicas.map((one) => one.logSize())
-      await happens()
+      const line = 'is still alive without an agent'
       await until(line, HEAL_MS, () => replicas.every((one, i) => one.logSince(sizes[i]).includes(line)))
     }
     await both.keepsLead(leader, async () => {
-      await logged('is still alive without an agent', () => leader.signalAgent('SIGKILL'))
-      await logged('has no agent and does not answer', () => leader.sql('ALTER ROLE rewind_user CONNECTION LIMIT 0'))
+      leader.signalAgent('SIGKILL')
+      await seeItAlive()
+      await leader.sql('ALTER ROLE rewind_user CONNECTION LIMIT 0')
+      await until('a login is refused', HEAL_MS, () => leader.logSince().includes('too many connections for role'))
       await sleep(LEASE_MS * 1.25)
+      // While the replicas stream, even a refusal proves that the primary runs.
+      await seeItAlive()
       await leader.sql('ALTER ROLE rewind_user CONNECTION LIMIT -1')
       await leader.start()
     })
