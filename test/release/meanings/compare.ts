@@ -63,28 +63,27 @@ function assertNone(subject: string, lines: readonly string[]): void {
 }
 
 /**
- * Declares the test that compares what scripts can read from the current build and from these releases. The clusters run side by side, and are read
- * repeatedly until they agree. So a value that is still settling passes later, whereas a real difference never does.
+ * Declares a test for each release, which compares what scripts can read from it and from the current build. The two clusters run side by side, and
+ * are read repeatedly until they agree. So a value that is still settling passes later, whereas a real difference never does.
  */
 export function compareWithReleases(commits: readonly string[]): void {
-  const skip = commits.map(lacksCommit).find(Boolean) ?? false
-  test("scripts read the same values and exit codes from today's build as from a release", {
-    skip,
-    concurrency: true,
-  }, async (t) => {
-    const current = await newCluster(t)
-    const releases: Release[] = []
-    for (const commit of commits) releases.push(await prepare(t, commit))
-    const clusters = [current, ...releases.map(({ cluster }) => cluster)]
-    for (const [state, enter] of Object.entries(STATES)) {
-      await Promise.all(
-        clusters.map((one) => enter(one).catch((error: unknown) => Promise.reject(withLogs(error, one)))),
-      )
-      const compare = (release: Release): Promise<void> =>
-        t.test(`${release.commit}, ${state}`, async () => {
-          await until('the readings agree', LIMIT_MS, () => assertSameMeanings(state, release, current))
-        })
-      await Promise.all(releases.map(compare))
-    }
-  })
+  for (const commit of commits) {
+    const title = `scripts read the same values and exit codes from today's build as from ${commit}`
+    test(title, { skip: lacksCommit(commit) }, (t) => compareWith(t, commit))
+  }
+}
+
+async function compareWith(t: TestContext, commit: string): Promise<void> {
+  const current = await newCluster(t)
+  const release = await prepare(t, commit)
+  for (const [state, enter] of Object.entries(STATES)) {
+    await Promise.all(
+      [current, release.cluster].map((one) =>
+        enter(one).catch((error: unknown) => Promise.reject(withLogs(error, one))),
+      ),
+    )
+    await t.test(`${commit}, ${state}`, async () => {
+      await until('the readings agree', LIMIT_MS, () => assertSameMeanings(state, release, current))
+    })
+  }
 }
