@@ -23,9 +23,6 @@ export function headStart(
   { lack, merit }: { readonly lack: string | null; readonly merit: string },
 ): Ruling | null {
   const { name, tags, position, answers, request, freeSince, settings } = facts
-  // After an outage of all members, each member that returns first waits for the others. The better member may return at the very end of this
-  // member's wait, and then waits as long itself, so that time counts twice. The better member also waits for a silent standby that is ahead.
-  const delayMs = 2 * returnWaitMs(facts) + (silentStandbyAhead(facts) ? waitLimitMs('head start', settings) : 0)
   if (position === null || lack === null) return null
   const rivals = withEveryCommit(facts, otherMembers(facts)).map((member) => member.name)
   // The user's preferences come first, so a rival in a worse site or with a lower `failover_priority` gets no head start.
@@ -42,6 +39,9 @@ export function headStart(
       isBetter(peer.name),
   )
   if (!better) return null
+  // After an outage of all members, each member that returns first waits for the others. The better member may return at the very end of this
+  // member's wait, and then waits as long itself, so that time counts twice. The better member also waits for a silent standby that is ahead.
+  const delayMs = 2 * returnWaitMs(facts) + (silentStandbyAhead(facts) ? waitLimitMs('head start', settings) : 0)
   const because = `it ${lack}, and ${better.name} has the same WAL and ${merit}`
   const limitMs = delayMs + waitLimitMs('head start', settings)
   const text = `Leaving the lock to ${better.name} for at most ${limitMs / 1000} s: this member ${lack}`
