@@ -63,6 +63,6 @@ export async function mayPassOn(c: Cycle): Promise<boolean> {
   const requiredLsn = position?.lsn ?? c.memory.position.lsn
   // In a pause no other member would take the lock.
   if (requiredLsn === null || c.settings.paused) return false
-  if (position && isSyncActive(c) && isSyncLeader(c.view.sync, c.name)) await nameCaughtUpStandbys(c)
+  if (position && isSyncActive(c) && isSyncLeader(c.view.sync, c.name)) await nameCaughtUpStandbys(c, position.lsn)
   return hasUntriedSuccessor(c, { requiredLsn, votes: position !== null })
 }

@@ -42,3 +42,27 @@ for (const [because, arrange] of Object.entries(KEPT))
     const { s, rule } = await promoting(arrange)
     assert.deepEqual([rule, s.did('unblock replay')], ['leader-with-lock', true])
   })
+
+/** A restarted member wins the lock. Its WAL ends at 1000, it has never streamed, and its replay stays at 500. */
+async function stuckAfterRestart(afterElection: (s: Scene) => unknown): Promise<Scene> {
+  const s = new Scene().leader(null).peer('c')
+  Object.assign(s.server, { replaysAt: 500, streams: false })
+  assert.equal((await s.cycle()).rule, 'promote-by-acquiring')
+  afterElection(s)
+  for (let i = 0; i < 6 && !s.did('release'); i++, s.nowMs += 10_000) await s.cycle()
+  return s
+}
+
+test('a server that has not streamed since its start hands a stuck promotion to a member that has all the WAL on its disk', async () => {
+  assert.ok((await stuckAfterRestart(() => {})).did('release'))
+})
+
+for (const [because, arrange] of Object.entries({
+  'the other member has what it has replayed, but not all that is on its disk': (s: Scene) =>
+    s.peer('c', { lsn: lsn(999) }),
+  'the end of its WAL was measured before another start': (s: Scene) => (s.server.startTime = 'later'),
+}))
+  test(`a server that has not streamed since its start keeps a stuck promotion if ${because}`, async () => {
+    const s = await stuckAfterRestart(arrange)
+    assert.deepEqual([s.did('release'), s.did('unblock replay'), s.ha.memory.wait?.name], [false, true, 'successor'])
+  })

@@ -1,6 +1,7 @@
 import { boundedWait, endlessWait } from '../../cluster/reports/waits.ts'
 import { syncMode } from '../../cluster/settings/settings.ts'
 import { elapsedMs, later } from '../../cluster/time.ts'
+import { observedWalEnd, provenWalEnd } from '../../cluster/wal/wal-end.ts'
 import type { Observation } from '../../ports/postgres-sql.ts'
 import { noteWait } from '../current-wait.ts'
 import { STALL_STEP_DOWN_INTERVAL_MS, stepDown } from '../demotion/step-down.ts'
@@ -67,10 +68,11 @@ async function freeStuckPromotion(c: Cycle): Promise<CycleResult | null> {
 
 /** @returns whether another member can take over without losing any WAL */
 async function prepareHandover(c: SyncScope & SuccessorSearch, seen: Observation): Promise<boolean> {
-  // Until it has streamed, a restarted standby does not show how much WAL is on its disk.
-  if (seen.receivedLsn === 0) return false
-  if (syncMode(c.settings) !== 'off') await nameCaughtUpStandbys(c)
-  if (!(await hasUntriedSuccessor(c, { requiredLsn: walPosition(seen) }))) return false
+  // A server that has not streamed since its start does not show how much WAL is on its disk. That was measured before the promotion.
+  const end = provenWalEnd(seen, c.memory.position.proof) ?? observedWalEnd(seen)
+  if (end === null) return false
+  if (syncMode(c.settings) !== 'off') await nameCaughtUpStandbys(c, end)
+  if (!(await hasUntriedSuccessor(c, { requiredLsn: end }))) return false
   // The promotion may have finished while the other members were asked.
   c.sql.forgetObservation()
   const again = await observation(c)

@@ -1,4 +1,5 @@
 import { NameSet } from '../../cluster/name-set.ts'
+import type { WalEnd } from '../../cluster/wal/wal-end.ts'
 import { observation, walPosition } from '../local-server.ts'
 import { isQuorumMode } from './active.ts'
 import { isStored, writeSync } from './key.ts'
@@ -10,11 +11,13 @@ import type { SyncScope } from './scope.ts'
 /**
  * A server that is still being promoted has only cascading standbys, which PostgreSQL never calls synchronous, so the `sync` key may name no
  * successor. These standbys can still be named in the key if they have all of this server's WAL and any later commit would wait for them.
+ * @param end the end of this server's WAL, which after a restart may lie beyond what it has replayed
  */
-export async function nameCaughtUpStandbys(c: SyncScope): Promise<void> {
+export async function nameCaughtUpStandbys(c: SyncScope, end: WalEnd): Promise<void> {
   const seen = await observation(c)
   if (!seen?.inRecovery || !isEnforcing(c, seen)) return
-  const caughtUp = standbySamples(c, seen).flatMap(({ name, lsn }) => (lsn >= walPosition(seen) ? name : []))
+  const required = Math.max(end, walPosition(seen))
+  const caughtUp = standbySamples(c, seen).flatMap(({ name, lsn }) => (lsn >= required ? name : []))
   const key = planHandover(
     { isQuorum: isQuorumMode(c) },
     readNames(c, seen.synchronousStandbyNames),

@@ -4,6 +4,7 @@ import { parseStandbyNames, STRICT_PLACEHOLDER } from '../../cluster/connections
 import { type JsonObject, printJson } from '../../cluster/text/json.ts'
 import { lsn } from '../../cluster/wal/lsn.ts'
 import { timeline } from '../../cluster/wal/timeline.ts'
+import { walEnd } from '../../cluster/wal/wal-end.ts'
 import type { WalSender } from '../../ports/postgres-sql.ts'
 import { Scene } from '../testing/scene.ts'
 import { freshCycle, newCycle } from '../view-loading.ts'
@@ -403,12 +404,14 @@ test('a leader that gives up its promotion names in the sync key the standbys th
   ] as const) {
     const s = new Synchronous({ synchronous_mode: mode })
     await s.step()
-    Object.assign(s.key('a', null), { live, streaming: { b: 1000, c } }).server.inRecovery = true
+    Object.assign(s.key('a', null), { live, streaming: { b: 1000, c } })
+    // Replay is behind the end of the WAL, as after a restart. The commits beyond it may have been acknowledged.
+    Object.assign(s.server, { inRecovery: true, replaysAt: 500 })
     const cycle = await freshCycle(s.ha, NEVER)
     assert.ok(cycle)
     s.ha.sql.forgetObservation()
     s.calls.length = 0
-    await nameCaughtUpStandbys(cycle)
+    await nameCaughtUpStandbys(cycle, walEnd(1000))
     assert.deepEqual(s.calls, calls, live)
   }
 })
