@@ -27,6 +27,8 @@ export interface Stage {
   readonly say: (text: string) => void
   /** The checker has to know of every disk that loses what it had flushed. */
   readonly destroyed: (destruction: Destruction) => void
+  /** Records that a fault has begun to hold up the promotion of this member. @returns a function that ends it */
+  readonly heldPromotion: (member: string) => () => void
 }
 
 const LIMIT_MS = 60_000
@@ -172,7 +174,8 @@ export async function boot(hosts: readonly DarkHost[]): Promise<void> {
   }
 }
 
-async function bootInTurn({ rng, say, bootsAtOnce }: Stage, hosts: readonly DarkHost[]): Promise<void> {
+async function bootInTurn(stage: Stage, hosts: readonly DarkHost[]): Promise<void> {
+  const { rng, say, bootsAtOnce } = stage
   if (bootsAtOnce) return boot(hosts)
   const replays: Promise<void>[] = []
   for (const [i, host] of hosts.entries()) {
@@ -181,7 +184,7 @@ async function bootInTurn({ rng, say, bootsAtOnce }: Stage, hosts: readonly Dark
     await boot([host])
     const isSlow = rng.chance(0.6)
     say(`${member.name} boots${isSlow ? ' and replays slowly' : ''}`)
-    if (isSlow) replays.push(slowReplay(member, rng.between(SLOW_REPLAY_MS / 4, SLOW_REPLAY_MS)))
+    if (isSlow) replays.push(slowReplay(stage, member, rng.between(SLOW_REPLAY_MS / 4, SLOW_REPLAY_MS)))
   }
   await Promise.all(replays)
 }
@@ -190,18 +193,29 @@ async function bootInTurn({ rng, say, bootsAtOnce }: Stage, hosts: readonly Dark
  * Suspends a starting standby's startup process for `holdMs` once the server accepts connections but has not replayed all its WAL, as if it had a
  * cold cache and gigabytes to go. Until then the process is allowed to run only in short steps, so that this moment is not missed.
  */
-async function slowReplay(member: Member, holdMs: number): Promise<void> {
+async function slowReplay(stage: Stage, member: Member, holdMs: number): Promise<void> {
   const end = performance.now() + START_MS
   while (performance.now() < end && childrenOf(member, /walreceiver|walwriter/).length === 0) {
     const startup = childrenOf(member, /startup recovering/)
     signalAll(startup, 'SIGSTOP')
     if (startup.length > 0) await sleep(50)
     const isHeld = startup.length > 0 && acceptsConnections(member)
-    if (isHeld) await sleep(holdMs)
+    if (isHeld) await watchHold(stage, member, holdMs)
     signalAll(startup, 'SIGCONT')
     if (isHeld) return
     await sleep(5)
   }
+}
+
+/** A held replay is a fault of its own from the moment at which its member has the leader lock, because the promotion then waits for it. */
+async function watchHold(stage: Stage, member: Member, holdMs: number): Promise<void> {
+  const end = performance.now() + holdMs
+  let ended: (() => void) | undefined
+  while (performance.now() < end) {
+    if (!ended && (await member.rest('GET', '/leader'))?.status === 200) ended = stage.heldPromotion(member.name)
+    await sleep(250)
+  }
+  ended?.()
 }
 
 function acceptsConnections({ dataDir }: Member): boolean {

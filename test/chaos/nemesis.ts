@@ -63,10 +63,10 @@ export class Nemesis {
     }
   }
 
-  /** Records a period in which these members need not take writes. @returns a function that ends it */
-  record(kind: string, members: readonly string[], from: number): () => void {
+  /** Records a period in which these members need not take writes; by default no other member has to either. @returns a function that ends it */
+  record(kind: string, members: readonly string[], from: number, isUnavoidable = true): () => void {
     const record = { number: this.records.length + 1, kind, on: members.join(' '), members, stores: [], from }
-    return () => void this.records.push({ ...record, isUnavoidable: true, to: this.#clients.now() })
+    return () => void this.records.push({ ...record, isUnavoidable, to: this.#clients.now() })
   }
 
   async #carryOut(plan: readonly PlannedFault[], signal: AbortSignal): Promise<void> {
@@ -130,6 +130,7 @@ export class Nemesis {
       violated: (violation) => void this.violations.push(violation),
       say: (text) => this.#say(`  ${text}`),
       destroyed: (destruction) => void this.destructions.push(destruction),
+      heldPromotion: (member) => this.record('held-promotion', [member], this.#clients.now(), false),
     }
   }
 

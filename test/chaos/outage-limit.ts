@@ -15,7 +15,7 @@ const ONE_WAY = new Set(['cut-off-receiving', 'cut-from-store-one-way', 'loss'])
 /** @param faults those that were going on during the outage */
 export function outageLimitMs(faults: readonly Pick<FaultRecord, 'kind'>[], settings: Settings): number {
   const { mode, isStrict, ttlMs, loopWaitMs, retryTimeoutMs } = settings
-  const isStalled = faults.some(({ kind }) => kind === 'freeze-postmaster')
+  const isStalled = faults.some(({ kind }) => kind === 'freeze-postmaster' || kind === 'held-promotion')
   const lock = isStalled ? Math.max(ttlMs, STALL_MS) + loopWaitMs : ttlMs
   const renewals = faults.some(({ kind }) => ONE_WAY.has(kind)) ? retryTimeoutMs : 0
   const admission = mode === 'async' || isStrict ? 0 : retryTimeoutMs
