@@ -9,6 +9,7 @@ import { type Member, mayBePromoted } from '../../cluster/keys/member.ts'
 import { isSyncMember, isVoter, missingElectors } from '../../cluster/keys/sync-state.ts'
 import { memberNamed } from '../../cluster/keys/view.ts'
 import type { Lsn } from '../../cluster/wal/lsn.ts'
+import type { Timeline } from '../../cluster/wal/timeline.ts'
 import type { PeerAddress, PeerStatus } from '../../ports/peers.ts'
 import { isQuorumActive, isSyncActive } from '../sync/active.ts'
 import type { ClusterFacts, Reachable } from './facts.ts'
@@ -23,6 +24,8 @@ export interface SuccessionQuestion extends ClusterFacts {
   readonly name: string
   /** What a successor must have received; without it `maximum_lag_on_failover` is the limit. */
   readonly requiredLsn?: Lsn
+  /** The timeline of `requiredLsn`. The `history` key cannot tell it if the leader crashed before it had published its promotion. */
+  readonly requiredTimeline?: Timeline | null
   /** The question is about every member except the candidate of the request. */
   readonly excludeCandidate?: boolean
   /** A successor has to be in this site. Members elsewhere still count for a quorum. */
@@ -95,9 +98,13 @@ export function judgeSuccession(question: SuccessionQuestion, heard: readonly Pe
 const isFit = ({ verdict }: Considered): boolean => verdict === 'fit'
 
 /** Why a member cannot be the successor; `null`: it can. If `requiredLsn` is given, it replaces the limit `maximum_lag_on_failover`. */
-function objectionTo({ view, settings, requiredLsn }: SuccessionQuestion, answer: Reachable): MemberObjection | null {
+function objectionTo(question: SuccessionQuestion, answer: Reachable): MemberObjection | null {
+  const { view, settings, requiredLsn, requiredTimeline } = question
   const facts = { view, settings, position: positionOf(answer), isRequested: pending(view.failover) !== null }
   if (requiredLsn === undefined) return inability(answer) ?? dataObjection(facts)
+  const { timeline } = answer
+  if (requiredTimeline && timeline !== null && timeline < requiredTimeline)
+    return inability(answer) ?? { rule: 'old-timeline', timeline, clusterTimeline: requiredTimeline }
   const lostBytes = bytesShortOf(view, facts.position, requiredLsn)
   if (lostBytes > 0) return inability(answer) ?? { rule: 'too-far-behind', lostBytes, neededLsn: requiredLsn }
   return inability(answer) ?? dataObjection({ ...facts, settings: { ...settings, maximumLagOnFailover: Infinity } })
@@ -107,7 +114,7 @@ function objectionTo({ view, settings, requiredLsn }: SuccessionQuestion, answer
 const UNFIT: Partial<Record<Considered['verdict'], string>> = {
   ...Object.fromEntries(Object.entries(INABILITY_WORDS).map(([rule, words]) => [rule, `is ${words}`])),
   'too-far-behind': 'exceeds maximum replication lag',
-  'old-timeline': 'has not reached the timeline of the cluster, which check_timeline requires',
+  'old-timeline': 'has not reached the timeline of the cluster',
 }
 
 function noteOn({ member, verdict }: Considered): readonly Note[] {

@@ -33,7 +33,7 @@ export async function successorHas(c: SuccessorSearch, requiredLsn: Lsn): Promis
 /** Whether a member that has not failed yet could take the lock from this one, which cannot be promoted. */
 export async function hasUntriedSuccessor(
   c: SuccessorSearch,
-  terms: Pick<SuccessionQuestion, 'requiredLsn' | 'votes'>,
+  terms: Pick<SuccessionQuestion, 'requiredLsn' | 'requiredTimeline' | 'votes'>,
 ): Promise<boolean> {
   const succession = await firstSuccessor(c, { ...questionOf(c), ...terms, isUnpromoted: true })
   return succession.possible && told(c, succession)

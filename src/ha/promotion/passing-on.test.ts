@@ -109,3 +109,17 @@ test('a slow pre_promote script is cut short only once while the cluster has no 
   assert.equal(await releasesAt(s), null)
   assert.ok(s.did('acquire'))
 })
+
+test('a restarted winner whose server stops answering passes the lock only to a member that has all the WAL on its disk', async () => {
+  for (const [other, isPassed] of [
+    [600, false],
+    [1000, true],
+  ] as const) {
+    const s = new Scene().leader(null).peer('c', { lsn: lsn(other) })
+    Object.assign(s.server, { replaysAt: 500, streams: false })
+    s.ha.lifecycle.promote = (_, signal) => aborted(signal).then(() => 'failed')
+    await s.cycle()
+    s.server.reachable = false
+    assert.equal((await releasesAt(s, 100)) !== null, isPassed)
+  }
+})

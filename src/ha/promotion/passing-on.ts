@@ -9,6 +9,7 @@
 import { isSyncLeader } from '../../cluster/keys/sync-state.ts'
 import { type BoundedWait, boundedWait, endlessWait } from '../../cluster/reports/waits.ts'
 import type { Instant } from '../../cluster/time.ts'
+import { maxLsn } from '../../cluster/wal/lsn.ts'
 import { noteWait } from '../current-wait.ts'
 import { endLongAction } from '../demotion/demotion.ts'
 import { stepDown } from '../demotion/step-down.ts'
@@ -60,9 +61,11 @@ export async function watchPromotionRequest(c: Cycle): Promise<CycleResult | nul
 
 export async function mayPassOn(c: Cycle): Promise<boolean> {
   const position = await ownPosition(c)
-  const requiredLsn = position?.lsn ?? c.memory.position.lsn
+  const { lsn, proof } = c.memory.position
+  // The last position that a restarted server showed may lie before the end of its WAL.
+  const requiredLsn = position?.lsn ?? (lsn === null ? null : maxLsn(lsn, proof?.end))
   // In a pause no other member would take the lock.
   if (requiredLsn === null || c.settings.paused) return false
   if (position && isSyncActive(c) && isSyncLeader(c.view.sync, c.name)) await nameCaughtUpStandbys(c, position.lsn)
-  return hasUntriedSuccessor(c, { requiredLsn, votes: position !== null })
+  return hasUntriedSuccessor(c, { requiredLsn, requiredTimeline: position?.timeline ?? null, votes: position !== null })
 }

@@ -2,6 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { Instant } from '../../cluster/time.ts'
 import { lsn } from '../../cluster/wal/lsn.ts'
+import { timeline } from '../../cluster/wal/timeline.ts'
 import { Scene } from '../testing/scene.ts'
 
 /** Runs a minute of cycles on a member that was told to promote and stays in recovery. */
@@ -43,26 +44,28 @@ for (const [because, arrange] of Object.entries(KEPT))
     assert.deepEqual([rule, s.did('unblock replay')], ['leader-with-lock', true])
   })
 
-/** A restarted member wins the lock. Its WAL ends at 1000, it has never streamed, and its replay stays at 500. */
-async function stuckAfterRestart(afterElection: (s: Scene) => unknown): Promise<Scene> {
-  const s = new Scene().leader(null).peer('c')
-  Object.assign(s.server, { replaysAt: 500, streams: false })
-  assert.equal((await s.cycle()).rule, 'promote-by-acquiring')
-  afterElection(s)
+/** A primary has rebooted within `ttl` and finds its lock. Its WAL ends at 1000 on timeline 2, it has never streamed, and its replay stays at 500. */
+async function stuckAfterReboot(afterRequest: (s: Scene) => unknown): Promise<Scene> {
+  const s = new Scene().leader('a').peer('c', { timeline: timeline(2) })
+  Object.assign(s.remembers('lease', { taken: false }).server, { replaysAt: 500, streams: false, timeline: 2 })
+  assert.equal((await s.cycle()).rule, 'promote-with-lock')
+  afterRequest(s)
   for (let i = 0; i < 6 && !s.did('release'); i++, s.nowMs += 10_000) await s.cycle()
   return s
 }
 
-test('a server that has not streamed since its start hands a stuck promotion to a member that has all the WAL on its disk', async () => {
-  assert.ok((await stuckAfterRestart(() => {})).did('release'))
+test('a rebooted primary hands a stuck promotion to a member that has all the WAL on its disk', async () => {
+  assert.ok((await stuckAfterReboot(() => {})).did('release'))
 })
 
-for (const [because, arrange] of Object.entries({
-  'the other member has what it has replayed, but not all that is on its disk': (s: Scene) =>
-    s.peer('c', { lsn: lsn(999) }),
-  'the end of its WAL was measured before another start': (s: Scene) => (s.server.startTime = 'later'),
-}))
-  test(`a server that has not streamed since its start keeps a stuck promotion if ${because}`, async () => {
-    const s = await stuckAfterRestart(arrange)
+const KEPT_AFTER_REBOOT: Readonly<Record<string, (s: Scene) => unknown>> = {
+  'the other member has what it has replayed, but not all that is on its disk': (s) =>
+    s.peer('c', { lsn: lsn(999), timeline: timeline(2) }),
+  'the other member has more WAL, but on an older timeline': (s) => s.peer('c', { lsn: lsn(1100) }),
+  'the end of its WAL was measured before another start': (s) => (s.server.startTime = 'later'),
+}
+for (const [because, arrange] of Object.entries(KEPT_AFTER_REBOOT))
+  test(`a rebooted primary keeps a stuck promotion if ${because}`, async () => {
+    const s = await stuckAfterReboot(arrange)
     assert.deepEqual([s.did('release'), s.did('unblock replay'), s.ha.memory.wait?.name], [false, true, 'successor'])
   })

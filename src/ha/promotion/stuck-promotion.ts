@@ -69,10 +69,12 @@ async function freeStuckPromotion(c: Cycle): Promise<CycleResult | null> {
 /** @returns whether another member can take over without losing any WAL */
 async function prepareHandover(c: SyncScope & SuccessorSearch, seen: Observation): Promise<boolean> {
   // A server that has not streamed since its start does not show how much WAL is on its disk. That was measured before the promotion.
-  const end = provenWalEnd(seen, c.memory.position.proof) ?? observedWalEnd(seen)
+  const { proof } = c.memory.position
+  const end = provenWalEnd(seen, proof) ?? observedWalEnd(seen)
   if (end === null) return false
   if (syncMode(c.settings) !== 'off') await nameCaughtUpStandbys(c, end)
-  if (!(await hasUntriedSuccessor(c, { requiredLsn: end }))) return false
+  const requiredTimeline = proof?.replayed?.timeline ?? null
+  if (!(await hasUntriedSuccessor(c, { requiredLsn: end, requiredTimeline }))) return false
   // The promotion may have finished while the other members were asked.
   c.sql.forgetObservation()
   const again = await observation(c)
