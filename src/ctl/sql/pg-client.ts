@@ -84,7 +84,7 @@ async function open(
   signal.addEventListener('abort', cut, { once: true })
   try {
     await client.connect()
-    return { kind: 'connected', session: sessionOn(client) }
+    return { kind: 'connected', session: sessionOn(client, socket) }
   } catch (error) {
     socket.destroy()
     return { kind: 'refused', error }
@@ -93,7 +93,7 @@ async function open(
   }
 }
 
-function sessionOn(client: pg.Client): SqlSession {
+function sessionOn(client: pg.Client, socket: Socket): SqlSession {
   // Statements are queued here, because the driver prints a warning when it has to queue them itself.
   let last: Promise<unknown> = Promise.resolve()
   let warning: string | null = null
@@ -116,6 +116,8 @@ function sessionOn(client: pg.Client): SqlSession {
     },
     close: () => {
       client.end().catch(() => {})
+      // The driver waits for the server to close its side, which a lost host never does.
+      socket.destroySoon()
     },
   }
 }
