@@ -69,8 +69,10 @@ async function assertIgnores({ cluster, ctl }: Scene, codes: readonly string[]):
   })
   const backups = join(cluster.folder, 'repository/backup')
   renameSync(backups, `${backups}.away`)
-  assertExit(await ctl('doctor', '--ignore', others), 2)
-  for (const code of codes) assertExit(await ctl('doctor', '--ignore', `${others},${code}`), 0)
+  // The agent may meanwhile try to make the missing backup, which pgBackRest refuses because the archive is still there.
+  const unrelated = `${others},backup_fails`
+  assertExit(await ctl('doctor', '--ignore', unrelated), 2)
+  for (const code of codes) assertExit(await ctl('doctor', '--ignore', `${unrelated},${code}`), 0)
   renameSync(`${backups}.away`, backups)
 }
 
