@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { once } from 'node:events'
 import { type AddressInfo, createServer, type Socket } from 'node:net'
 import { test } from 'node:test'
-import { until } from '../../../test/harness/wait.ts'
+import { setTimeout as sleep } from 'node:timers/promises'
 import { systemClock } from '../../system/clock.ts'
 import { pgClient } from './pg-client.ts'
 
@@ -23,5 +23,6 @@ test('a closed session releases its socket although the server never closes its 
   const isHeld = (): boolean => process.getActiveResourcesInfo().includes('TCPSocketWrap')
   assert.ok(isHeld())
   connected.session.close()
-  await until('no socket keeps the process alive', 5000, async () => !isHeld())
+  for (let i = 0; i < 500 && isHeld(); i++) await sleep(10)
+  assert.ok(!isHeld(), 'a socket keeps the process alive')
 })
