@@ -163,6 +163,23 @@ describe('GET /metrics', () => {
     await clock.advance(600_000)
     assert.equal(await successors(), undefined)
   })
+
+  test('the end of a scrape does not cancel the query that it has started, which would close the connection to PostgreSQL', async () => {
+    const queries: AbortSignal[] = []
+    const agent = agentWith({
+      ask: async () => answered(REPLICA),
+      commitSettings: (signal) => (queries.push(signal), new Promise(() => {})),
+    })
+    agent.current = { ...agent.current, settings: clusterSettings({ synchronous_mode: true }, DEFAULT_TIMING) }
+    const [clock, scrape] = [new ManualClock(), new AbortController()]
+    const cancelled = () => queries.map(({ aborted }) => aborted)
+    await ask('GET /metrics', undefined, { agent, clock, signal: scrape.signal })
+    scrape.abort()
+    await clock.advance(10)
+    assert.deepEqual(cancelled(), [false])
+    await clock.advance(1_000)
+    assert.deepEqual(cancelled(), [true], 'the query still has a deadline')
+  })
 })
 
 describe('GET /dashboard/state?live=1', () => {

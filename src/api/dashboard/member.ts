@@ -6,9 +6,8 @@ import { syncMode } from '../../cluster/settings/settings.ts'
 import type { JsonObject } from '../../cluster/text/json.ts'
 import { windowDocument } from '../../cluster/wal/recovery-window.ts'
 import { otherSiteDocument } from '../../diagnostics/status/other-site-report.ts'
-import { withBudget } from '../../ports/clock.ts'
 import type { Observation } from '../../ports/postgres-sql.ts'
-import type { ReadingCall } from '../call.ts'
+import { onItsOwn, type ReadingCall } from '../call.ts'
 import { type Look, statusDocument, takePicture, walHeldFor } from '../picture.ts'
 import type { Stuck } from './commit-watch.ts'
 
@@ -109,8 +108,9 @@ function fastFailoverOf({ control }: ReadingCall): JsonObject {
   return { fast_failover: state && { ...state, configured_ms: control.status().settings.peerLeaseMs } }
 }
 
-async function commitSettingsOf({ control, clock, signal }: ReadingCall): Promise<JsonObject | null> {
-  const found = await withBudget(clock, PATIENCE_MS, signal, (budget) => control.insight.commitSettings(budget.signal))
+/** The query outlives a client that has gone, such as a scrape, because cancelling it would close the connection that health checks use. */
+async function commitSettingsOf(call: ReadingCall): Promise<JsonObject | null> {
+  const found = await onItsOwn(call, PATIENCE_MS, ({ signal }) => call.control.insight.commitSettings(signal))
   return (
     found && {
       fsync: found.fsync,
