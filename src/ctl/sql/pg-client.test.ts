@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { once } from 'node:events'
 import { type AddressInfo, createServer, type Socket } from 'node:net'
 import { test } from 'node:test'
-import { setTimeout as sleep } from 'node:timers/promises'
+import { pollUntil } from '../../ports/clock.ts'
 import { systemClock } from '../../system/clock.ts'
 import { pgClient } from './pg-client.ts'
 
@@ -23,6 +23,6 @@ test('a closed session releases its socket although the server never closes its 
   const isHeld = (): boolean => process.getActiveResourcesInfo().includes('TCPSocketWrap')
   assert.ok(isHeld())
   connected.session.close()
-  for (let i = 0; i < 500 && isHeld(); i++) await sleep(10)
+  await pollUntil(systemClock, { everyMs: 10, limitMs: 5000, signal: t.signal }, () => !isHeld())
   assert.ok(!isHeld(), 'a socket keeps the process alive')
 })
