@@ -180,6 +180,20 @@ describe('GET /metrics', () => {
     await clock.advance(1_000)
     assert.deepEqual(cancelled(), [true], 'the query still has a deadline')
   })
+
+  test('status sees stuck commits when it shares the answer with a scrape that has ended', async () => {
+    const agent = agentWith({ ask: async () => answered(REPLICA) })
+    const [clock, dashboard, scrape] = [new ManualClock(), new Dashboard(), new AbortController()]
+    agent.look = async () => ({
+      kind: 'observed',
+      observation: primarySeen({ at: clock.now(), commitsWaitFor: 'disk' }),
+    })
+    await ask('GET /metrics', undefined, { agent, clock, dashboard, signal: scrape.signal })
+    scrape.abort()
+    const shared = ask('GET /dashboard/state', undefined, { agent, clock, dashboard })
+    await clock.advance(1_000)
+    assert.equal(readState(parseJson((await shared).body))?.verdict.code, 'not-writable')
+  })
 })
 
 describe('GET /dashboard/state?live=1', () => {

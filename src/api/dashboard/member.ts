@@ -26,7 +26,8 @@ export async function memberDocument(call: ReadingCall): Promise<JsonObject> {
   let look = await observer.recent(status, PATIENCE_MS)
   let stuck = noted(call, look)
   if (dashboard.commits.isUnsure) {
-    await clock.sleep(withDistance(SECOND_LOOK_MS, 'message', control.insight), call.signal)
+    // Later requests can share this answer, so the pause goes on when this client has gone.
+    await clock.sleep(withDistance(SECOND_LOOK_MS, 'message', control.insight), new AbortController().signal)
     look = await observer.fresh(control.status())
     stuck = noted(call, look)
   }
