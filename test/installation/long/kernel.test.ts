@@ -235,7 +235,7 @@ test('on a real kernel', { skip }, async (t) => {
   })
 
   await step(
-    'with fast failover only the lease guard can fence in time: the watchdog resets the host only after the successor is promoted',
+    'with fast failover the watchdog resets the host only after the lock is revoked, and no standby is promoted beside the primary that still answers',
     async () => {
       await rest('PATCH', '/config', { ttl: 90 })
       await eventually('n1 is asked to lead', async () => {
@@ -245,9 +245,13 @@ test('on a real kernel', { skip }, async (t) => {
       await leads('n1')
       await isArmed()
       await deviceIs('active')
+      const printed = host.console.length
       await freeze()
-      await leads('n2')
-      await commit('beside its successor')
+      await eventually('the lock is revoked', async () => (await leader()) === null)
+      await eventually('n2 waits', async () => /Primary \(n1\) still runs/.test(host.console.slice(printed)))
+      await outlives(0)
+      await commit('after the revocation')
+      assert.deepEqual(await sql('SELECT pg_is_in_recovery()', 'n2'), [true])
       await host.do(`kill -CONT ${GUARDS}`)
       const postmaster = 'ps -o state= -p $(head -n 1 /var/lib/postgresql/15/n1/postmaster.pid)'
       await eventually('the guard has suspended PostgreSQL', async () => (await host.do(postmaster)) === 'T')
