@@ -215,6 +215,9 @@ export function readPod(
       (revisions.includes(textAt(pod, 'metadata', 'labels', 'controller-revision-hash')) &&
         textAt(pod, 'metadata', 'annotations', UPDATE_REQUIRED) !== 'true'),
     isReady: conditions.some((one) => textAt(one, 'type') === 'Ready' && textAt(one, 'status') === 'True'),
+    isServerReady: listAt(pod, 'status', 'containerStatuses').some(
+      (one) => textAt(one, 'name') === 'postgres' && valueAt(one, 'ready') === true,
+    ),
     isEnding: textAt(pod, 'metadata', 'deletionTimestamp') !== '',
     mustMove: node?.isDrained ?? false,
     ...(nodeName === '' ? {} : { nodeName }),

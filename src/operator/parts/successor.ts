@@ -109,7 +109,7 @@ export async function checkedStep(
   { wanted: set, replicas }: { readonly wanted?: JsonObject; readonly replicas: number },
   pods: readonly JsonObject[],
 ): Promise<RolloutStep> {
-  if (set && step.kind === 'replace' && step.pod.isReady) {
+  if (set && step.kind === 'replace' && (step.pod.isReady || step.pod.isServerReady)) {
     const old = pods.filter((pod) => textAt(pod, 'metadata', 'name') === step.pod.name)
     const checks = [checkAdmission(scope, set, { old, successors: 1 }), checkReferences(scope, set)]
     const { obstacle } = combined(await Promise.all(checks))

@@ -122,6 +122,31 @@ test("the pod of a cluster's only member is replaced without a switchover", () =
   assert.equal(step({ wanted: 1, replicas: 1, pods: [pod(0, old)], members: [member(0)] }), 'replace db-0')
 })
 
+const sidecarCrashes = { isReady: false, isServerReady: true, trouble: 'container log has ended', hasRestarted: true }
+const WAITS_FOR_SIDECAR = 'wait: pod db-0 does not run: container log has ended'
+
+test("a crashing sidecar in the leader's outdated pod does not stop the update that may repair it", () => {
+  const leader = pod(0, { ...old, ...sidecarCrashes })
+  assert.equal(step({ wanted: 1, replicas: 1, pods: [leader], members: [member(0)] }), 'replace db-0')
+  assert.equal(step({ pods: [leader, pod(1, old), pod(2)] }), 'replace db-1')
+  assert.equal(step({ pods: [leader, pod(1), pod(2)] }), 'db-0 to db-1')
+})
+
+test('that update still waits if the new template crashes too, or if the leader itself may be failing', () => {
+  const beside = (changes: Partial<Pod>, leader: Partial<Member> = {}): string =>
+    step({
+      pods: [pod(0, { ...old, ...sidecarCrashes, ...changes }), pod(1, old), pod(2)],
+      members: [member(0, leader), member(1), member(2)],
+    })
+  assert.equal(beside({ isCurrent: true }), WAITS_FOR_SIDECAR)
+  assert.equal(beside({ isServerReady: false }), WAITS_FOR_SIDECAR)
+  assert.equal(beside({ node: { state: 'not-ready', isDrained: false, zone: '' } }), WAITS_FOR_SIDECAR)
+  assert.equal(beside({}, { isOutOfReach: true }), WAITS_FOR_SIDECAR)
+  assert.equal(beside({}, { isHealthy: false }), WAITS_FOR_SIDECAR)
+  const pods = [pod(0, { ...old, ...sidecarCrashes }), pod(1, old), pod(2, sidecarCrashes)]
+  assert.match(step({ pods }), /^wait: pod db-\d does not run/)
+})
+
 test('when the node of the leader is being drained, the switchover goes to a replica whose node is not being drained', () => {
   const pods = [pod(0, { mustMove: true }), pod(1, { mustMove: true }), pod(2)]
   assert.equal(step({ pods }), 'db-0 to db-2')

@@ -10,6 +10,8 @@ export interface Pod {
   /** The pod was made from the current template. */
   readonly isCurrent: boolean
   readonly isReady: boolean
+  /** The container of the agent and PostgreSQL is ready, even if a sidecar keeps the pod from being ready. */
+  readonly isServerReady?: boolean
   readonly isEnding: boolean
   /** Its node is being drained. */
   readonly mustMove: boolean
@@ -215,7 +217,9 @@ function renew(facts: RolloutFacts, leaderPod: Pod | undefined): RolloutStep {
   const cutOff = outdated.filter((pod) => members?.some(({ name, isCutOff }) => name === pod.name && isCutOff))
   if (cutOff[0] && !facts.hold && pods.every((pod) => cutOff.includes(pod) || isHealthy(facts, pod.name)))
     return { kind: 'replace', pod: cutOff[0], reason: OUTDATED }
-  const obstacle = missing(facts, pods)
+  // The new template may be the repair of a sidecar. So the update does not wait for the leader's old pod, as long as the leader itself works.
+  const awaited = pods.filter((pod) => pod.isCurrent || !leadsWell(facts, pod))
+  const obstacle = missing(facts, awaited)
   if (obstacle !== null) return obstacle
   if (!leaderPod) return forPods('no member is the leader')
   if (facts.hold) return facts.hold
@@ -231,6 +235,12 @@ function renew(facts: RolloutFacts, leaderPod: Pod | undefined): RolloutStep {
   const reason = leaderPod.mustMove ? DRAINED : OUTDATED
   if (pods.length === 1) return { kind: 'replace', pod: leaderPod, reason: `${reason}, and there is no other member` }
   return handOver(facts, leaderPod, pods, reason)
+}
+
+/** The leader's agent has to answer too, because the member key and the container's status can both outlive the agent. */
+function leadsWell({ members }: RolloutFacts, { name, isServerReady = false, node }: Pod): boolean {
+  const leader = members?.find((member) => member.isLeader && member.name === name)
+  return leader !== undefined && leader.isHealthy && !leader.isOutOfReach && isServerReady && !isNotReady(node)
 }
 
 /** Restarts happen only in a healthy cluster, so a value with which PostgreSQL does not start is tried on one member at most. */
