@@ -144,7 +144,7 @@ test('that update still waits if the new template crashes too, or if the leader 
   assert.equal(beside({}, { isOutOfReach: true }), WAITS_FOR_SIDECAR)
   assert.equal(beside({}, { isHealthy: false }), WAITS_FOR_SIDECAR)
   const pods = [pod(0, { ...old, ...sidecarCrashes }), pod(1, old), pod(2, sidecarCrashes)]
-  assert.match(step({ pods }), /^wait: pod db-\d does not run/)
+  assert.equal(step({ pods }), 'wait: pod db-2 does not run: container log has ended')
 })
 
 test('when the node of the leader is being drained, the switchover goes to a replica whose node is not being drained', () => {
