@@ -1,0 +1,29 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import type { Pod, RolloutStep } from '../core/steps/rollout.ts'
+import { checkedStep } from './successor.ts'
+
+const REFUSAL = 'serviceaccount "gone" not found'
+const scope = {
+  manifest: { namespace: 'a' },
+  api: { rehearse: async () => ({ kind: 'refused', reason: REFUSAL }) },
+} as unknown as Parameters<typeof checkedStep>[0]
+
+/** Asks to replace a pod in a namespace that would refuse its replacement. */
+function replace(readiness: Pick<Pod, 'isReady' | 'isServerReady'>): Promise<RolloutStep> {
+  const identity = { name: 'db-0', uid: 'u', ordinal: 0 }
+  const pod = { ...identity, isCurrent: false, isEnding: false, mustMove: false, trouble: null, ...readiness }
+  return checkedStep(scope, { kind: 'replace', pod, reason: 'it is outdated' }, { wanted: {}, replicas: 1 }, [])
+}
+
+test('a pod whose server works stays if its replacement would be refused, even while a sidecar crashes', async () => {
+  for (const isReady of [true, false]) {
+    const step = await replace({ isReady, isServerReady: true })
+    assert.ok(step.kind === 'wait')
+    assert.equal(step.reason, `pod db-0 stays. Kubernetes would not create the pods: ${REFUSAL}`)
+  }
+})
+
+test('a pod whose server does not work is replaced without that check, because it serves nobody', async () => {
+  assert.equal((await replace({ isReady: false, isServerReady: false })).kind, 'replace')
+})
