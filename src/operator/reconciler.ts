@@ -456,7 +456,8 @@ function rolloutStep(
 ): RolloutStep {
   if (set.revision === null) return { kind: 'wait', reason: 'Kubernetes has not observed the new template yet' }
   const { replicas } = set
-  const facts = { ...members, wanted, replicas, stoppedWith, hold, protects, restarts }
+  const isOrdered = textAt(set.wanted, 'spec', 'podManagementPolicy') === 'OrderedReady'
+  const facts = { ...members, wanted, replicas, isOrdered, stoppedWith, hold, protects, restarts }
   return nextStep({ ...facts, isSpreading: isSpreading || isSettling })
 }
 

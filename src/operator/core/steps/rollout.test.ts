@@ -147,6 +147,19 @@ test('that update still waits if the new template crashes too, or if the leader 
   assert.equal(step({ pods }), 'wait: pod db-2 does not run: container log has ended')
 })
 
+test("with ordered_ready, no replica is deleted that Kubernetes would create only after the leader's pod is ready", () => {
+  const withLeader = (leader: number, size: number): string => {
+    const ordinals = [0, 1, 2].slice(0, size)
+    const pods = ordinals.map((one) => pod(one, { ...old, ...(one === leader && sidecarCrashes) }))
+    const members = ordinals.map((one) => member(one, { isLeader: one === leader }))
+    return step({ isOrdered: true, wanted: size, replicas: size, pods, members })
+  }
+  assert.equal(withLeader(0, 2), WAITS_FOR_SIDECAR)
+  assert.match(withLeader(1, 3), /^wait: pod db-1 does not run/)
+  assert.equal(withLeader(2, 3), 'replace db-1')
+  assert.equal(withLeader(0, 1), 'replace db-0')
+})
+
 test('when the node of the leader is being drained, the switchover goes to a replica whose node is not being drained', () => {
   const pods = [pod(0, { mustMove: true }), pod(1, { mustMove: true }), pod(2)]
   assert.equal(step({ pods }), 'db-0 to db-2')

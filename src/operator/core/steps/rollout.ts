@@ -64,6 +64,8 @@ export interface RolloutFacts {
   readonly wanted: number
   /** The StatefulSet's current `replicas`. */
   readonly replicas: number
+  /** With `ordered_ready`, Kubernetes creates a pod only when the earlier ones are ready. */
+  readonly isOrdered?: boolean
   /** How many pods the cluster had before it was stopped. */
   readonly stoppedWith?: number
   readonly pods: readonly Pod[]
@@ -218,7 +220,9 @@ function renew(facts: RolloutFacts, leaderPod: Pod | undefined): RolloutStep {
   if (cutOff[0] && !facts.hold && pods.every((pod) => cutOff.includes(pod) || isHealthy(facts, pod.name)))
     return { kind: 'replace', pod: cutOff[0], reason: OUTDATED }
   // The new template may be the repair of a sidecar. So the update does not wait for the leader's old pod, as long as the leader itself works.
-  const awaited = pods.filter((pod) => pod.isCurrent || !leadsWell(facts, pod))
+  // The exception is a pod that has to be ready before Kubernetes would create a deleted replica again.
+  const precedesOthers = ({ ordinal }: Pod): boolean => facts.isOrdered === true && ordinal < kept - 1
+  const awaited = pods.filter((pod) => pod.isCurrent || !leadsWell(facts, pod) || precedesOthers(pod))
   const obstacle = missing(facts, awaited)
   if (obstacle !== null) return obstacle
   if (!leaderPod) return forPods('no member is the leader')
