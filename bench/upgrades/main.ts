@@ -1,4 +1,3 @@
-import { execFileSync } from 'node:child_process'
 import { appendFileSync } from 'node:fs'
 import { availableParallelism, loadavg } from 'node:os'
 import { parseArgs } from 'node:util'
@@ -67,7 +66,6 @@ async function main(): Promise<number> {
     if (values.save) appendFileSync(RESULTS, `| ${Object.values(cells).join(' | ')} |\n`)
     isFine &&= errors.length === 0 && missing === 0 && areSumsEqual
   }
-  if (values.save) execFileSync('node_modules/.bin/biome', ['format', '--write', RESULTS])
   return isFine ? 0 : 1
 }
 
