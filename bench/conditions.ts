@@ -22,6 +22,9 @@ export interface Conditions {
 
 export const DEFAULT_TIMING: Timing = { ttl: 30, loopWait: 10, retryTimeout: 10 }
 
+/** The idle cluster of the quick start. */
+export const USUAL: Conditions = { load: 'idle', busySeconds: 0, dcs: null, timing: DEFAULT_TIMING, settings: {} }
+
 /** The titles of the agents in the tables. An agent that is not listed is a commit of this repository, and runs with fast failover. */
 export const AGENT_TITLES: Readonly<Record<string, string>> = {
   matriarch: 'Matriarch',

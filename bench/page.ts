@@ -1,5 +1,6 @@
 // Writes results/failover.md from the recorded runs. This module is pure.
-import { AGENT_TITLES } from './conditions.ts'
+import { isDeepStrictEqual } from 'node:util'
+import { AGENT_TITLES, type Conditions, USUAL } from './conditions.ts'
 import {
   DCS_OUTAGE_MS,
   HANG_MS,
@@ -130,10 +131,16 @@ export function summary(runs: readonly Run[]): string {
   return eventTable(rowsOf(runs), () => true) + agentTable(rowsOf(runs))
 }
 
-/** The runs of an agent in the scenario `name`, on the idle cluster of the quick start. */
-export function seriesIn(rows: readonly Row[], name: string, agent: string): Series | undefined {
+/** The runs of an agent in the scenario `name`, on the idle cluster of the quick start with these `changes`. */
+export function seriesIn(
+  rows: readonly Row[],
+  name: string,
+  agent: string,
+  changes: Partial<Conditions> = {},
+): Series | undefined {
+  const wanted = specialOf({ ...USUAL, ...changes })
   return rows
-    .find(({ scenario, conditions }) => scenario === name && specialOf(conditions).length === 0)
+    .find(({ scenario, conditions }) => scenario === name && isDeepStrictEqual(specialOf(conditions), wanted))
     ?.series.find((one) => one.agent === agent)
 }
 

@@ -1,14 +1,13 @@
 import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
 import { test } from 'node:test'
-import { type Conditions, DEFAULT_TIMING } from './conditions.ts'
+import { USUAL } from './conditions.ts'
 import { page } from './page.ts'
 import { withFigures } from './readme.ts'
 import { RESULTS, recordedRuns } from './results.ts'
 import { median } from './rows.ts'
 import type { Figures, Run } from './run.ts'
 
-const USUAL: Conditions = { load: 'idle', busySeconds: 0, dcs: null, timing: DEFAULT_TIMING, settings: {} }
 const README = readFileSync('README.md', 'utf8')
 
 function run(figures: Figures, changes: Partial<Run> = {}): Run {
@@ -88,6 +87,18 @@ test('runs with another setting, load or release stay out of the first table, an
     [...text.matchAll(/^- \*\*([a-z ]+)\*\*:/gm)].map(([, term]) => term),
     ['busy'],
   )
+})
+
+test('the README shows the runs with a shorter ttl or a round trip only in their own rows', () => {
+  const text = withFigures(README, [
+    run({ gapMs: 1000 }),
+    run({ gapMs: 2000 }, { conditions: { ...USUAL, timing: { ttl: 20, loopWait: 10, retryTimeout: 5 } } }),
+    run({ gapMs: 3000 }, { conditions: { ...USUAL, roundTripMs: 30 } }),
+    run({ gapMs: 4000 }, { conditions: { ...USUAL, roundTripMs: 80 } }),
+  ])
+  assert.equal(cellsOf(text, "**Gain:** the primary's host goes silent")[0], '1.00 s')
+  assert.equal(cellsOf(text, "The same with Patroni's shortest `ttl`, 20")[0], '2.00 s')
+  assert.equal(cellsOf(text, 'The same with `ttl` 30 and a round trip of 30 ms')[0], '3.00 s')
 })
 
 test('the times until the old primary rejoins and until fast failover is armed again are taken from the runs in which a host goes silent', () => {
