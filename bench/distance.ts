@@ -9,7 +9,7 @@ import { CURRENT_PATRONI } from '../test/harness/patroni.ts'
 import { serverUser } from '../test/harness/server-user.ts'
 import { Bench, HEAL_MS, slowly } from './bench.ts'
 import { messageOf, positive, say, whole } from './command-line.ts'
-import { DEFAULT_TIMING } from './conditions.ts'
+import { USUAL } from './conditions.ts'
 import { destroyAllOnInterrupt } from './interrupt.ts'
 import { watchLogs } from './logs.ts'
 import { probe } from './probe.ts'
@@ -76,14 +76,7 @@ async function measureRow(
   { calls, repeat, ...options }: Plan,
   machine: Machine,
 ): Promise<boolean> {
-  const conditions = {
-    load: 'idle',
-    busySeconds: 0,
-    dcs: null,
-    timing: DEFAULT_TIMING,
-    settings: {},
-    roundTripMs,
-  } as const
+  const conditions = { ...USUAL, roundTripMs }
   const bench = await Bench.create({ ...CLUSTER, ...options, conditions }, machine, 'A')
   const over = new AbortController()
   destroyAllOnInterrupt(

@@ -10,7 +10,7 @@ import { CURRENT_PATRONI, patroniFolder } from '../../test/harness/patroni.ts'
 import { postgresBin } from '../../test/harness/programs.ts'
 import { Bench, checkoutOf } from '../bench.ts'
 import { installPatroni, messageOf, oneOf, say, versionOf, whole } from '../command-line.ts'
-import { AGENT_TITLES, DEFAULT_TIMING } from '../conditions.ts'
+import { AGENT_TITLES, USUAL } from '../conditions.ts'
 import { destroyAllOnInterrupt } from '../interrupt.ts'
 import { watchLogs } from '../logs.ts'
 import { median } from '../rows.ts'
@@ -44,7 +44,7 @@ const OPTIONS = {
 } as const
 
 const CLUSTER = {
-  conditions: { load: 'idle', busySeconds: 0, dcs: null, timing: DEFAULT_TIMING, settings: {} },
+  conditions: USUAL,
   members: 3,
   patroniVersion: CURRENT_PATRONI,
   restMs: 0,

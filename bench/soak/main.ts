@@ -20,7 +20,7 @@ import { query, Session } from '../../test/harness/sql.ts'
 import { sleep, until } from '../../test/harness/wait.ts'
 import { Bench, HEAL_MS, setParameters } from '../bench.ts'
 import { positive, say } from '../command-line.ts'
-import { DEFAULT_TIMING } from '../conditions.ts'
+import { USUAL } from '../conditions.ts'
 import { countSuspensions } from '../harm/measure.ts'
 import { copyKoffi, unitOf } from '../harm/unit.ts'
 import { destroyAllOnInterrupt } from '../interrupt.ts'
@@ -162,14 +162,7 @@ const [ends, groups]: [End[], ControlGroup[]] = [[], []]
 const bench = await Bench.create(
   {
     agent: 'matriarch',
-    conditions: {
-      load: 'idle',
-      busySeconds: 0,
-      dcs: null,
-      timing: DEFAULT_TIMING,
-      roundTripMs: ROUND_TRIP_MS,
-      settings: { backup: BACKUP },
-    },
+    conditions: { ...USUAL, roundTripMs: ROUND_TRIP_MS, settings: { backup: BACKUP } },
     members: 3,
     patroniVersion: CURRENT_PATRONI,
     withRouter: false,
