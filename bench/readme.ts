@@ -10,7 +10,7 @@ const TABLE = /^\| +\| With fast failover .*\n(\|.*\n)+/m
 
 const inSeconds = (ms: number): string => `${seconds(ms)} s`
 
-/** Patroni accepts no shorter `ttl`. The longest `loop_wait` favours it, because the lock is then older when the host is lost. */
+/** Patroni accepts no shorter `ttl`. A long `loop_wait` favours Patroni, because the lock tends to be older when the host is lost. */
 const SHORTEST_TTL = { ttl: 20, loopWait: 10, retryTimeout: 5 }
 
 /** Each row has its title, its scenario, the name of its figure, the way to print that, and its unusual conditions. */

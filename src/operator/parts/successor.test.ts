@@ -16,7 +16,7 @@ function replace(readiness: Pick<Pod, 'isReady' | 'isServerReady'>): Promise<Rol
   return checkedStep(scope, { kind: 'replace', pod, reason: 'it is outdated' }, { wanted: {}, replicas: 1 }, [])
 }
 
-test('a pod whose server works stays if its replacement would be refused, even while a sidecar crashes', async () => {
+test('the operator keeps a pod whose PostgreSQL container is ready if Kubernetes would refuse the new pod, even while a sidecar crashes', async () => {
   for (const isReady of [true, false]) {
     const step = await replace({ isReady, isServerReady: true })
     assert.ok(step.kind === 'wait')
@@ -24,6 +24,6 @@ test('a pod whose server works stays if its replacement would be refused, even w
   }
 })
 
-test('a pod whose server does not work is replaced without that check, because it serves nobody', async () => {
+test('the operator replaces a pod whose PostgreSQL container is not ready, even if Kubernetes would refuse the new pod', async () => {
   assert.equal((await replace({ isReady: false, isServerReady: false })).kind, 'replace')
 })

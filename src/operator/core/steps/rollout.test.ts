@@ -147,7 +147,7 @@ test('that update still waits if the new template crashes too, or if the leader 
   assert.equal(step({ pods }), 'wait: pod db-2 does not run: container log has ended')
 })
 
-test("with ordered_ready, no replica is deleted that Kubernetes would create only after the leader's pod is ready", () => {
+test("with ordered_ready, the operator deletes no replica that Kubernetes would create only after the leader's pod is ready", () => {
   const withLeader = (leader: number, size: number): string => {
     const ordinals = [0, 1, 2].slice(0, size)
     const pods = ordinals.map((one) => pod(one, { ...old, ...(one === leader && sidecarCrashes) }))
