@@ -85,15 +85,20 @@ export class ActivityWatch {
     this.#hostFailures = []
     const pids = list ? [...list.sessions, ...list.background].map(({ pid }) => pid) : []
     const { of, unreadable } = this.#backends.sample(pids, now)
-    const withUse = <T extends { readonly pid: number }>(one: T): T => ({ ...one, ...of(one.pid) })
+    const withResourceUse = <T extends { readonly pid: number }>(one: T): T => ({ ...one, ...of(one.pid) })
     return {
       host: this.#host.look(now),
       devices: this.#devices.sample(now),
-      sessions: list && { ...list, sessions: list.sessions.map(withUse), background: list.background.map(withUse) },
+      sessions: list && {
+        ...list,
+        sessions: list.sessions.map(withResourceUse),
+        background: list.background.map(withResourceUse),
+      },
       unreadable: [...this.#hostFailures, ...unreadable],
     }
   }
 
+  /** Counts the postmaster's children in `/proc`. This stands in for the list of sessions when PostgreSQL does not answer. */
   #processes(): ServerProcesses | null {
     const postmaster = this.#parts.postmaster()
     if (postmaster === null) return null

@@ -1,9 +1,10 @@
 /*
- * A lost site that returns looks in its partner's timeline history for proof that the partner was promoted. A later PITR or major upgrade of the
- * partner can erase that proof. But both record their time, and a time at which this site was down proves that the partner has taken over.
+ * A site that returns after an outage must not take writes if its partner site was promoted meanwhile. It looks for that promotion in the partner's
+ * timeline history, but a later PITR or major upgrade of the partner can erase it there. Both record their time, however. If that time falls into
+ * this site's outage, it proves that the partner has taken over.
  *
  * Invariant: a PITR or upgrade counts only if the partner is writable and made it after this site's last known activity. So the site that is in
- * service is never closed because of a lost site that was started again, or of an unrelated cluster that ran at the same time.
+ * service never stops taking writes because a lost site was started again, or because an unrelated cluster ran at the same time.
  */
 import type { OwnHistory, PartnerPrimary } from './partner-site.ts'
 import { epochMs, parseTimestamp } from './text/timestamp.ts'
@@ -23,12 +24,12 @@ export function movedOn(partner: PartnerPrimary, own: OwnHistory, checkpointMs: 
     .flatMap(({ at }) => parseTimestamp(at ?? '') ?? [])
     .map((at) => epochMs(at) ?? 0)
   // The promotions in the `history` key count as activity too, because this member's data may be older than those of the rest of the site.
-  const activeMs = Math.max(checkpointMs, createdMs(own.systemIdentifier), ...promotions)
+  const lastActiveMs = Math.max(checkpointMs, createdMs(own.systemIdentifier), ...promotions)
   if (partner.systemIdentifier === own.systemIdentifier)
-    return partner.history.some(({ reason }) => isPitrAfter(reason, activeMs))
+    return partner.history.some(({ reason }) => isPitrAfter(reason, lastActiveMs))
       ? 'is a primary, and has had a PITR since this site last ran'
       : null
-  return createdMs(partner.systemIdentifier) > activeMs
+  return createdMs(partner.systemIdentifier) > lastActiveMs
     ? 'is a primary whose data were upgraded or created since this site last ran'
     : null
 }

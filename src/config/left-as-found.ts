@@ -15,7 +15,7 @@ const POSTGRESQL_PORT = '5432'
  * shows a value that may be secret.
  */
 export function leftAsFound(document: JsonObject): Finding[] {
-  return [...placeholders(document, []), ...splitScope(document), ...missingPort(document), ...accessRules(document)]
+  return [...placeholders(document, []), ...slashInScope(document), ...missingPort(document), ...accessRules(document)]
 }
 
 function warning(path: readonly string[], message: string): Finding {
@@ -29,7 +29,7 @@ function placeholders(value: Json, path: readonly string[]): Finding[] {
   return Object.entries(value).flatMap(([key, inner]) => placeholders(inner, [...path, key]))
 }
 
-function splitScope({ scope }: JsonObject): Finding[] {
+function slashInScope({ scope }: JsonObject): Finding[] {
   if (typeof scope !== 'string' || !scope.includes('/')) return []
   return [warning(['scope'], 'has a slash, which separates the keys in the DCS: choose a name without it')]
 }
@@ -48,10 +48,10 @@ function accessRules({ postgresql, bootstrap }: JsonObject): Finding[] {
   const dcs = isObject(bootstrap) ? bootstrap['dcs'] : undefined
   const shared = isObject(dcs) ? dcs['postgresql'] : undefined
   return [
-    ...rulesOf(postgresql, ['postgresql']),
-    ...rulesOf(bootstrap, ['bootstrap']),
-    ...rulesOf(shared, ['bootstrap', 'dcs', 'postgresql']),
-    ...ownAccess(postgresql, shared),
+    ...ruleMistakes(postgresql, ['postgresql']),
+    ...ruleMistakes(bootstrap, ['bootstrap']),
+    ...ruleMistakes(shared, ['bootstrap', 'dcs', 'postgresql']),
+    ...agentLockout(postgresql, shared),
   ]
 }
 
@@ -59,7 +59,7 @@ function accessRules({ postgresql, bootstrap }: JsonObject): Finding[] {
  * Reports pg_hba rules that lock the agent out. `own` and `shared` are the sections `postgresql` of the file and of `bootstrap.dcs`, and the rules
  * in `own` take precedence. Nothing is checked if either has `pg_hba_primary`, which may replace the rules.
  */
-function ownAccess(own: Json | undefined, shared: Json | undefined): Finding[] {
+function agentLockout(own: Json | undefined, shared: Json | undefined): Finding[] {
   if (!isObject(own) || [own, shared].some((one) => isObject(one) && one['pg_hba_primary'] !== undefined)) return []
   const places = [
     { section: own, path: ['postgresql', 'pg_hba'] },
@@ -74,7 +74,7 @@ function ownAccess(own: Json | undefined, shared: Json | undefined): Finding[] {
   return []
 }
 
-function rulesOf(section: Json | undefined, path: readonly string[]): Finding[] {
+function ruleMistakes(section: Json | undefined, path: readonly string[]): Finding[] {
   const rules = isObject(section) ? section['pg_hba'] : undefined
   if (!Array.isArray(rules)) return []
   return (rules as readonly Json[]).flatMap((rule, i) => {

@@ -1,3 +1,4 @@
+/* The entry of `matriarchctl`: parses the command line, loads the configuration, runs the command, and turns errors into exit codes. */
 import type { ConfigFiles } from '../config/files.ts'
 import type { Log } from '../ports/log.ts'
 import { withRouterFile } from './application-host/configuration.ts'
@@ -46,13 +47,13 @@ const REFUSED = 3
 export async function runProgram(world: World, argv: readonly string[]): Promise<number> {
   const { terminal, program } = world
   // A usage error refers to the whole program until the command is known.
-  let place: Place = { usage: usageLine(program, null, {}), help: `${program} --help`, foundFile: null }
+  let errorContext: ErrorContext = { usage: usageLine(program, null, {}), help: `${program} --help`, foundFile: null }
   try {
     const global = parseOptions(GLOBAL_OPTIONS, argv, true)
     const [name, ...rest] = global.operands
     if (global.help || name === undefined) {
       terminal.write(
-        programHelp(place.usage, DESCRIPTION, GLOBAL_OPTIONS, (command) => COMMANDS[command]?.summary ?? ''),
+        programHelp(errorContext.usage, DESCRIPTION, GLOBAL_OPTIONS, (command) => COMMANDS[command]?.summary ?? ''),
       )
       return 0
     }
@@ -62,7 +63,7 @@ export async function runProgram(world: World, argv: readonly string[]): Promise
     const config = await loadConfiguration({ ...options, ...world })
     const { default: command } = await entry.load()
     const usage = usageLine(program, name, command.arguments)
-    place = { usage, help: `${program} ${name} --help`, foundFile: config.foundFile }
+    errorContext = { usage, help: `${program} ${name} --help`, foundFile: config.foundFile }
     const given = parseOptions(command.options, rest, false)
     if (given.help) {
       terminal.write(commandHelp(usage, command.description, command.options))
@@ -71,7 +72,7 @@ export async function runProgram(world: World, argv: readonly string[]): Promise
     const args = readArguments(command.arguments, given.operands)
     const cluster = typeof args['cluster'] === 'string' ? args['cluster'] : null
     const used = entry.takesRouterFile ? await withRouterFile(config, { ...options, ...world }, cluster) : config
-    place = { ...place, foundFile: used.foundFile }
+    errorContext = { ...errorContext, foundFile: used.foundFile }
     let failed = false
     let exitCode = 0
     const session = openSession(world, used, options.insecure, {
@@ -85,7 +86,7 @@ export async function runProgram(world: World, argv: readonly string[]): Promise
     await command.runWith(session, args, given.options)
     return failed && options.strict ? REFUSED : exitCode
   } catch (error) {
-    return reportError(world, place, error)
+    return reportError(world, errorContext, error)
   }
 }
 
@@ -159,24 +160,24 @@ function openSession(
 }
 
 /** What an error message may have to name. */
-interface Place {
+interface ErrorContext {
   readonly usage: string
   readonly help: string
   /** The configuration file, if the tool found it by itself. */
   readonly foundFile: string | null
 }
 
-function reportError(world: World, place: Place, error: unknown): number {
+function reportError(world: World, errorContext: ErrorContext, error: unknown): number {
   const { terminal } = world
   if (error instanceof UsageError) {
-    terminal.writeError(`${place.usage}\nTry '${place.help}' for help.\n\nError: ${error.message}\n`)
+    terminal.writeError(`${errorContext.usage}\nTry '${errorContext.help}' for help.\n\nError: ${error.message}\n`)
     return 2
   }
   if (error instanceof Aborted) terminal.writeError('Aborted!\n')
   else {
     terminal.writeError(`Error: ${error instanceof CtlError ? error.message : messageOf(error)}\n`)
-    if (error instanceof SetupError && place.foundFile !== null)
-      terminal.writeError(`The configuration was read from ${place.foundFile}.\n`)
+    if (error instanceof SetupError && errorContext.foundFile !== null)
+      terminal.writeError(`The configuration was read from ${errorContext.foundFile}.\n`)
   }
   return 1
 }

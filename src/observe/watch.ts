@@ -33,14 +33,16 @@ function settingsOf(dynamic: JsonObject): ClusterSettings {
 }
 
 /**
- * The state of `matriarch observe`, which runs beside Patroni and changes nothing. It polls the DCS, the leader's observer and the PostgreSQL
- * on this host, and keeps what they said for the dashboard and the report.
+ * `matriarch observe` runs beside Patroni on each host, changes nothing, and shows how Matriarch would judge that cluster. This class is the state of
+ * one such observer. It polls the DCS, the observer on the leader's host and the local PostgreSQL, and keeps their answers for the dashboard and the
+ * report.
  */
 export class Watch {
   readonly ports: ObserverPorts
   readonly recorder: Recorder
   readonly history = new WalHistory()
-  readonly #run: string
+  /** Identifies this process in heartbeats, so that other observers notice a restart. */
+  readonly #runId: string
   /** The last view, with the observers' addresses in place of Patroni's. It is `null` before the first read. */
   view: ClusterView | null = null
   viewAt: Instant
@@ -53,14 +55,14 @@ export class Watch {
   readonly troubles = new Map<string, string>([['DCS', 'it has not answered yet']])
   #serverDownAt: Instant | null = null
   #examinedAt: Instant = LONG_AGO
-  #loginAt: Instant = LONG_AGO
+  #loginRefusedAt: Instant = LONG_AGO
 
   constructor(ports: ObserverPorts) {
     this.ports = ports
     this.viewAt = ports.clock.now()
     this.recorder = new Recorder(ports.name, this.viewAt)
     this.file = ports.configure({})
-    this.#run = String(ports.clock.wallMs())
+    this.#runId = String(ports.clock.wallMs())
   }
 
   /** Polls until the signal aborts. The polls run separately, so that a hung one delays no other. */
@@ -77,7 +79,7 @@ export class Watch {
   heartbeat(): JsonObject {
     const { name, scope, clock } = this.ports
     const serverDownMs = this.#serverDownAt === null ? null : elapsedMs(this.#serverDownAt, clock.now())
-    return { name, scope, run: this.#run, serverDownMs }
+    return { name, scope, run: this.#runId, serverDownMs }
   }
 
   async #repeat(everyMs: number, signal: AbortSignal, step: () => Promise<void>): Promise<void> {
@@ -89,7 +91,7 @@ export class Watch {
     }
   }
 
-  #report(what: string, trouble: string | null, signal: AbortSignal): void {
+  #setTrouble(what: string, trouble: string | null, signal: AbortSignal): void {
     const { log } = this.ports
     if (signal.aborted) return
     if (trouble === null) {
@@ -104,7 +106,7 @@ export class Watch {
     const { clock, dcs, lost, log, portOffset } = this.ports
     const at = clock.now()
     const read = await withBudget(clock, READ_LIMIT_MS, signal, (budget) => dcs.load(budget))
-    this.#report('DCS', read.kind === 'done' ? null : read.reason, signal)
+    this.#setTrouble('DCS', read.kind === 'done' ? null : read.reason, signal)
     if (read.kind !== 'done') return
     const { config, members } = read.value
     if (config?.valid && config.version !== this.view?.config?.version) {
@@ -133,24 +135,24 @@ export class Watch {
   async #exchangeHeartbeat(signal: AbortSignal): Promise<void> {
     const { clock, name, scope, lost } = this.ports
     const { leader } = this.recorder
-    if (leader === null || leader === name || !this.view) return this.#report('Heartbeats', null, signal)
+    if (leader === null || leader === name || !this.view) return this.#setTrouble('Heartbeats', null, signal)
     const apiUrl =
       memberNamed(this.view, leader)?.data.apiUrl ??
       lost.list(clock.now(), this.settings).find((one) => one.name === leader)?.apiUrl
-    if (!apiUrl) return this.#report('Heartbeats', `${leader} has no REST address in the DCS`, signal)
+    if (!apiUrl) return this.#setTrouble('Heartbeats', `${leader} has no REST address in the DCS`, signal)
     const reply = await withBudget(clock, HEARTBEAT_LIMIT_MS, signal, (budget) =>
       this.ports.get(apiUrl, { endpoint: 'heartbeat', needsCredentials: true }, budget),
     )
-    const said = new Fields(reply.kind === 'answered' ? parseJson(reply.body) : null)
-    const run = said.json('name') === leader && said.json('scope') === scope ? said.text('run') : null
+    const fields = new Fields(reply.kind === 'answered' ? parseJson(reply.body) : null)
+    const run = fields.json('name') === leader && fields.json('scope') === scope ? fields.text('run') : null
     if (run !== null) {
-      this.recorder.noteHeartbeat(leader, { run, serverDownMs: said.number('serverDownMs') }, clock.now())
-      return this.#report('Heartbeats', null, signal)
+      this.recorder.noteHeartbeat(leader, { run, serverDownMs: fields.number('serverDownMs') }, clock.now())
+      return this.#setTrouble('Heartbeats', null, signal)
     }
     const reason = reply.kind === 'silent' ? reply.reason : `HTTP ${reply.status}`
     if (reply.kind === 'answered' || reason.includes('ECONNREFUSED'))
       this.recorder.noteHeartbeat(leader, 'refused', clock.now())
-    this.#report('Heartbeats', `none from the observer of ${leader} (${reason})`, signal)
+    this.#setTrouble('Heartbeats', `none from the observer of ${leader} (${reason})`, signal)
   }
 
   /**
@@ -159,12 +161,12 @@ export class Watch {
    */
   async #connect(signal: AbortSignal): Promise<void> {
     const { clock, server } = this.ports
-    if (elapsedMs(this.#loginAt, clock.now()) < this.settings.loopWaitMs) return
+    if (elapsedMs(this.#loginRefusedAt, clock.now()) < this.settings.loopWaitMs) return
     const failure = await server.connect(signal)
     this.#serverDownAt = failure?.isDown ? (this.#serverDownAt ?? clock.now()) : null
-    if (failure) this.#report('PostgreSQL', failure.reason, signal)
+    if (failure) this.#setTrouble('PostgreSQL', failure.reason, signal)
     // Logins are retried only after `loop_wait`, because each refused one is a line in the server's log.
-    if (failure && !failure.isDown) this.#loginAt = clock.now()
+    if (failure && !failure.isDown) this.#loginRefusedAt = clock.now()
   }
 
   async #examine(signal: AbortSignal): Promise<void> {
@@ -173,10 +175,10 @@ export class Watch {
     if (elapsedMs(this.#examinedAt, clock.now()) < loopWaitMs) return
     this.#examinedAt = clock.now()
     const outcome = await server.look(signal)
-    this.#report('PostgreSQL', outcome.kind === 'observed' ? null : outcome.reason, signal)
+    this.#setTrouble('PostgreSQL', outcome.kind === 'observed' ? null : outcome.reason, signal)
     const seen = outcome.kind === 'observed' ? outcome.observation : null
     if (seen) {
-      this.#loginAt = LONG_AGO
+      this.#loginRefusedAt = LONG_AGO
       this.history.note(seen, { name, members: this.view?.members ?? [], loopWaitMs, wallMs: clock.wallMs() })
     }
     await host.examine(seen)

@@ -1,3 +1,7 @@
+/*
+ * The port through which the REST server gets the diagnostic facts for the dashboard, `status` and `doctor`: disks, lost members, the Raft group, the
+ * forecast of an election, and requests to other members.
+ */
 import type { Distance } from '../cluster/distance.ts'
 import type { FastFailoverState } from '../cluster/keys/peer-lease.ts'
 import type { ClusterView } from '../cluster/keys/view.ts'
@@ -109,7 +113,7 @@ export interface WalSample {
   readonly lag: readonly MemberLag[]
 }
 
-/** The dashboard and `matriarchctl status` get here what they need beyond this member's state. These calls leave no journal entry. */
+/** The diagnostic queries that a running agent answers, beyond its own member status. These calls leave no journal entry. */
 export interface Insight extends Distance {
   /** Returns the last view that was read from the DCS, also during an outage. It is `null` before the first read. */
   view(): ClusterView | null

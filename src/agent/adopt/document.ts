@@ -138,16 +138,18 @@ function localPart(server: FoundServer, postgresql: JsonObject, address: string)
     server.running.settings.map(({ name, value }) => [name, value]),
   )
   const folder = dirname(server.configFile)
-  const places: Readonly<Record<string, string>> = {
+  const defaultPaths: Readonly<Record<string, string>> = {
     config_file: server.configFile,
     hba_file: join(folder, 'pg_hba.conf'),
     ident_file: join(folder, 'pg_ident.conf'),
     hosts_file: join(folder, 'pg_hosts.conf'),
   }
-  const parameters = Object.entries(at(postgresql, 'parameters')).filter(([name, value]) => places[name] !== value)
+  const parameters = Object.entries(at(postgresql, 'parameters')).filter(
+    ([name, value]) => defaultPaths[name] !== value,
+  )
   return {
     data_dir: server.dataDir,
-    listen: `${reachable(addresses ?? '', address)}:${port ?? '5432'}`,
+    listen: `${reachableListenAddresses(addresses ?? '', address)}:${port ?? '5432'}`,
     connect_address: joinHostPort(address, port ?? '5432'),
     ...(folder === server.dataDir || !server.mayWriteConfiguration ? {} : { config_dir: folder }),
     ...(parameters.length > 0 ? { parameters: Object.fromEntries(parameters) } : {}),
@@ -155,7 +157,7 @@ function localPart(server: FoundServer, postgresql: JsonObject, address: string)
 }
 
 /** Adds the host's address if the server listens only on loopback, because other hosts could not take a base backup of such a server. */
-function reachable(listenAddresses: string, address: string): string {
+function reachableListenAddresses(listenAddresses: string, address: string): string {
   const hosts = listenAddresses.split(',').map((one) => one.trim())
   const isLoopbackOnly = hosts.every((one) => /^(localhost|::1|127\..*|)$/.test(one))
   if (!isLoopbackOnly || /^(::1|127\.)/.test(address)) return listenAddresses || 'localhost'

@@ -6,6 +6,7 @@ import type { LocalServer } from '../../ports/postgres.ts'
 import type { ServerSql } from '../../ports/postgres-sql.ts'
 
 export interface SeenServer {
+  /** `writable`, `standby`, or `away` if it is down or not known to be up. */
   readonly server: ServerSeen
   /** The server's timeline, or `null` unless the server is writable. */
   readonly timeline: number | null
@@ -22,7 +23,7 @@ export interface ServerWatchParts {
   readonly onLooked: () => void
 }
 
-const LOOK_MS = 2000
+const QUERY_LIMIT_MS = 2000
 /** The first pause between two queries of a server that is about to take writes. PostgreSQL sends no notification, so it is polled. */
 const PAUSE_MS = 10
 const PAUSE_MAX_MS = 1000
@@ -35,14 +36,14 @@ const NEVER = new AbortController().signal
  */
 export class ServerWatch {
   readonly #parts: ServerWatchParts
-  readonly #news: News
+  readonly #changeSignal: News
   #seen = AWAY
   #isOutdated = true
-  #isLooking = false
+  #isQuerying = false
 
   constructor(parts: ServerWatchParts) {
     this.#parts = parts
-    this.#news = new News(parts.clock)
+    this.#changeSignal = new News(parts.clock)
   }
 
   get seen(): SeenServer {
@@ -53,7 +54,7 @@ export class ServerWatch {
   notice(): void {
     if (!this.#parts.postgres.isAlive()) this.#set(AWAY)
     this.#isOutdated = true
-    this.#news.tell()
+    this.#changeSignal.tell()
     if (this.#parts.isWanted()) this.look()
   }
 
@@ -66,10 +67,10 @@ export class ServerWatch {
   /** Starts a query if the known state is outdated. Returns true if a query is running, and only then will `onLooked` be called. */
   look(): boolean {
     if (!this.#isOutdated) return false
-    if (this.#isLooking) return true
-    this.#isLooking = true
+    if (this.#isQuerying) return true
+    this.#isQuerying = true
     void this.#queryUntilSettled().finally(() => {
-      this.#isLooking = false
+      this.#isQuerying = false
       this.#parts.onLooked()
     })
     return true
@@ -85,11 +86,12 @@ export class ServerWatch {
       if (found) this.#set(found)
       if (this.#isAsExpected()) return
       this.#isOutdated = true
-      await this.#news.next(pauseMs, NEVER)
+      await this.#changeSignal.next(pauseMs, NEVER)
       pauseMs = Math.min(pauseMs * 1.2, PAUSE_MAX_MS)
     }
   }
 
+  /** Whether `notice` was called during the query. It is a method because the compiler would take the field for still false. */
   #hasChanged(): boolean {
     return this.#isOutdated
   }
@@ -99,7 +101,7 @@ export class ServerWatch {
     const { clock, postgres, sql } = this.#parts
     if (!postgres.isAlive()) return AWAY
     if (this.#isStartingOrStopping()) return null
-    const { signal, done } = clock.deadline(later(clock.now(), LOOK_MS))
+    const { signal, done } = clock.deadline(later(clock.now(), QUERY_LIMIT_MS))
     try {
       const look = await sql.look(signal)
       // A server that is too busy to answer the agent has not gone.

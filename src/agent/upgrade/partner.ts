@@ -1,4 +1,8 @@
-/* What the agents of a standby cluster do in an in-place upgrade of their partner site, apart from copying the upgraded data. */
+/*
+ * When the primary site is upgraded in place, its standby cluster copies the upgraded data, and keeps its old data in case of a rollback. This file
+ * lets the standby cluster learn that the partner has run `upgrade finish`, and says until when the old data are needed. Each cluster has its own
+ * upgrade record in its dynamic configuration.
+ */
 import { isLeader } from '../../ha/lease/lease.ts'
 import { remoteMember } from '../../ha/upstream.ts'
 import { freshCycle } from '../../ha/view-loading.ts'
@@ -14,11 +18,12 @@ export async function followFinish(ha: Ha, upstream: UpstreamContext, signal: Ab
   const { settings, store } = ha.memory
   const own = inPlaceRecordOf(store.dynamicConfig)
   if (own?.phase !== 'upgraded' || !settings.standbyCluster || settings.paused || !isLeader(ha)) return
+  // The sites share no DCS, so the partner's record is read by SQL from the copy of the dynamic configuration that its agent has saved.
   const rows = await askUpstream(upstream, remoteMember({ settings }), { sql: SAVED_CONFIGURATION }, signal)
   if (!isFinalAt(savedRecord(String(rows?.[0]?.['saved'])), own)) return
   const c = await freshCycle(ha, signal)
-  const now = inPlaceRecordOf(c?.view.config?.document)
-  if (c && now?.step === own.step && (await advance(c, now, { phase: 'finished' })))
+  const current = inPlaceRecordOf(c?.view.config?.document)
+  if (c && current?.step === own.step && (await advance(c, current, { phase: 'finished' })))
     ha.log.info(`The partner has finished its upgrade to PostgreSQL ${own.new.major}`)
 }
 

@@ -1,3 +1,7 @@
+/*
+ * Decides whether a client may call a protected REST route, by its address, its certificate and its credentials. A route's `guard` names the list of
+ * members whose hosts `allowlist_include_members` admits: those of the last DCS read, those of the `failsafe` key, or the last known ones.
+ */
 import { hostOf } from '../../cluster/text/host-port.ts'
 import { isObject } from '../../cluster/text/json.ts'
 import type { RestapiConfig } from '../../config/types.ts'

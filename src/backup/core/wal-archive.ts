@@ -1,3 +1,4 @@
+/* Condenses a backup tool's listing of the WAL archive into runs of consecutive segments for each timeline. A gap between runs ends a PITR. */
 import { parseTimeline, type Timeline } from '../../cluster/wal/timeline.ts'
 import { segmentNumber } from '../../cluster/wal/wal-segment.ts'
 import type { Backup } from './repository.ts'

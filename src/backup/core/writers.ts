@@ -10,7 +10,7 @@ import { printUtcSeconds } from '../../cluster/text/timestamp.ts'
 import type { CopyMark } from '../../cluster/wal/timeline.ts'
 import type { Backup, Repository } from './repository.ts'
 
-/** This is longer than the `archive_timeout` that `backups --setup` sets. */
+/** The time that a former writer's last WAL may take to reach the archive. It is longer than the `archive_timeout` that `backups --setup` sets. */
 export const QUIET_MS = 90_000
 
 /** What a listing of the WAL archive shows about the clusters that have written to it. */
@@ -22,6 +22,7 @@ export interface ArchiveUse {
 
 /** The cluster that wants to write to the repository. */
 export interface Claimant {
+  /** The copy's random ID, and the timeline above which its own timelines begin (`forkedAbove`). */
   readonly mark: CopyMark
   /** The timelines that the cluster has been on, oldest first. */
   readonly timelines: readonly number[]
@@ -61,8 +62,9 @@ export type Claim =
   /** `untilMs` is the time at which the refusal ends, if the repository stays as it is. */
   | { readonly kind: 'refused'; readonly reason: string; readonly untilMs?: number }
 
-const OWN_PLACE = 'give this cluster a repository of its own'
-const WAY_OUT = "If the repository is this cluster's own, delete matriarch.copy in the data directory of each member"
+const USE_OWN_REPOSITORY = 'give this cluster a repository of its own'
+const IF_OWN_REMEDY =
+  "If the repository is this cluster's own, delete matriarch.copy in the data directory of each member"
 /** The `archive_timeout` of Matriarch's container image. It is assumed for a cluster that sets none. */
 const USUAL_TIMEOUT_MS = 1_800_000
 /** Before a takeover, this agent must itself have seen the repository unchanged for this long. */
@@ -79,21 +81,27 @@ export function judgeClaim(facts: ClaimFacts): Claim {
   if (hasOwner || !isOnlyOwnWal) return judgeTakeOver(facts)
   // After a major upgrade WAL-G's prefix is new and empty. If this cluster was refused before the upgrade, that prefix is the one which its source
   // will use after its own upgrade.
-  const isNextPlaceOfSource = facts.isPlaceByVersion && (mark.upgradedRefusedMs ?? 0) > (facts.takeOverMs ?? 0)
-  return isNextPlaceOfSource
+  const isSourcesFuturePrefix = facts.isPlaceByVersion && (mark.upgradedRefusedMs ?? 0) > (facts.takeOverMs ?? 0)
+  return isSourcesFuturePrefix
     ? refused(
-        `it refused this cluster before the upgrade. First ${OWN_PLACE}, then set backup.take_over to the present time`,
+        `it refused this cluster before the upgrade. First ${USE_OWN_REPOSITORY}, then set backup.take_over to the present time`,
       )
     : { kind: 'unused' }
 }
 
+/**
+ * A used repository is taken over only if its former writer was declared gone, has written nothing since, has no timeline that collides with this
+ * cluster's, and has been silent for long enough.
+ */
 function judgeTakeOver(facts: ClaimFacts): Claim {
   const { mark, repository, nowMs, use, timelines } = facts
   // For a promoted standby cluster, the promotion serves in place of `backup.take_over`: the former primary cluster counts as gone from `QUIET_MS`
   // after it. That margin is needed because, in a swap of sites, the former primary's last WAL can reach the archive shortly after the promotion.
   const promotedMs = mark.isStandby && facts.promotedMs !== null ? Math.min(nowMs, facts.promotedMs + QUIET_MS) : null
   if (facts.takeOverMs === null && promotedMs === null)
-    return refused(`${OWN_PLACE}, or, if that cluster is gone for good, set backup.take_over to the present time`)
+    return refused(
+      `${USE_OWN_REPOSITORY}, or, if that cluster is gone for good, set backup.take_over to the present time`,
+    )
   const takeOverMs = Math.max(facts.takeOverMs ?? 0, promotedMs ?? 0)
   if (takeOverMs > nowMs)
     return refused(`backup.take_over is ${printUtcSeconds(takeOverMs)}, which has not come yet`, takeOverMs)
@@ -101,11 +109,13 @@ function judgeTakeOver(facts: ClaimFacts): Claim {
   const lastWrite = `it has written at ${printUtcSeconds(lastWriteMs)}`
   const declared = takeOverMs === promotedMs ? 'the promotion' : 'the time in backup.take_over'
   if (lastWriteMs > takeOverMs)
-    return refused(`${lastWrite}, after ${declared}, and may still run. If so, ${OWN_PLACE}`)
+    return refused(`${lastWrite}, after ${declared}, and may still run. If so, ${USE_OWN_REPOSITORY}`)
   if (use === undefined) return { kind: 'needs listing' }
-  const firstOwn = (mark.isStandby ? timelines.at(-1) : timelines.find((one) => one > mark.forkedAbove)) ?? 0
-  if (use && use.highestTimeline >= firstOwn)
-    return refused(`its timeline ${use.highestTimeline} could collide with this cluster's, so ${OWN_PLACE}. ${WAY_OUT}`)
+  const firstOwnTimeline = (mark.isStandby ? timelines.at(-1) : timelines.find((one) => one > mark.forkedAbove)) ?? 0
+  if (use && use.highestTimeline >= firstOwnTimeline)
+    return refused(
+      `its timeline ${use.highestTimeline} could collide with this cluster's, so ${USE_OWN_REPOSITORY}. ${IF_OWN_REMEDY}`,
+    )
   // A former writer that is alive but has few writes archives only once in each `archive_timeout`, so its silence has to last longer than that.
   const quietMs = hasLastWriterEnded(facts) ? 0 : (facts.archiveTimeoutMs || USUAL_TIMEOUT_MS) + 60_000
   const [quietAtMs, watchedAtMs] = [lastWriteMs + quietMs, nowMs + WATCH_MS - facts.unchangedMs]

@@ -1,3 +1,7 @@
+/*
+ * Declares and parses the section `backup` of the dynamic configuration: the tool, the schedules and the retention. In the table of settings,
+ * `meaning` and `otherwise` (the default, in words) go into the manual, and `instead` says what applies if a value is invalid.
+ */
 import { isObject, type Json, type JsonObject } from '../text/json.ts'
 import { epochMs, parseTimestamp } from '../text/timestamp.ts'
 import { isTruthy, parseInteger, textForm } from '../text/values.ts'

@@ -1,3 +1,7 @@
+/*
+ * Warns before a client certificate or a CA file in the configuration expires, which would cut the agent off from other members, the DCS or
+ * PostgreSQL.
+ */
 import type { JsonObject } from '../../cluster/text/json.ts'
 import { textAt } from '../document-path.ts'
 import { type CertificateVerdict, certificatesIn, type FileTexts, validityFinding } from './certificates.ts'

@@ -72,11 +72,11 @@ async function flushSwitchover(session: Session, snapshot: Snapshot): Promise<vo
     }
     terminal.write(`Failed: member=${target.name}, status_code=${answer.status}, (${body})\n`)
   }
-  await blankRequest(session, snapshot)
+  await clearRequestInDcs(session, snapshot)
 }
 
 /** Removes the scheduled switchover directly from the DCS, unless it has changed since it was read. This is used when no member answers. */
-async function blankRequest(session: Session, snapshot: Snapshot): Promise<void> {
+async function clearRequestInDcs(session: Session, snapshot: Snapshot): Promise<void> {
   const { terminal, clock, log, stores } = session
   const [{ number, view }] = snapshot.groups
   log.warning('Failing over to DCS')

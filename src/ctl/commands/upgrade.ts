@@ -1,3 +1,7 @@
+/*
+ * `matriarchctl upgrade` dispatches the steps of a major upgrade. There are two methods: logical replication to a second cluster (the two clusters
+ * are the `sides`), and pg_upgrade in place. `status`, `back`, `finish` and `abort` serve both, and go by the upgrade record in the DCS.
+ */
 import { isAbsolute, resolve } from 'node:path'
 import { lockOwner } from '../../cluster/keys/view.ts'
 import { unsubscribed } from '../../upgrade/following/following.ts'

@@ -1,4 +1,7 @@
-/** Computes the initial state of the Raft group that `matriarchctl recover` founds. The module is pure. */
+/**
+ * `matriarchctl recover` makes this host the primary after the built-in Raft has lost its majority for good. It replaces the Raft group with a new
+ * one. This file computes that group's members and DCS keys from each answering host's report of its Raft state (`survey`). The module is pure.
+ */
 import { printFailoverRequest } from '../../cluster/keys/failover-request.ts'
 import { printStatus } from '../../cluster/keys/status.ts'
 import { printSyncState } from '../../cluster/keys/sync-state.ts'

@@ -1,3 +1,7 @@
+/*
+ * A restored backup has the role passwords of its time, which may differ from the agents' present ones. So before the restored copy joins the
+ * cluster, it is started in private and gets the passwords of this host's configuration file.
+ */
 import { join } from 'node:path'
 import { sessionOptions } from '../../cluster/connections/session-settings.ts'
 import { quoteIdentifier, quoteLiteral } from '../../cluster/text/sql.ts'

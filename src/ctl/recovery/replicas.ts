@@ -1,4 +1,7 @@
-/** Brings the replicas to the leader's restored data: by their own rewind where that is safe, and otherwise by a new copy. */
+/**
+ * After a PITR of the leader, the replicas still have the abandoned timeline. This file brings them to the restored data: by their own pg_rewind
+ * where that is safe, and otherwise by a new copy (`reinit`).
+ */
 import { isVersionBelow } from '../../cluster/keys/member.ts'
 import { leaderMember } from '../../cluster/keys/view.ts'
 import { parseProblems } from '../../cluster/reports/member-problem.ts'
@@ -20,7 +23,7 @@ const COPY_ATTEMPTS = 3
 /** A running replica that makes no progress and reports no reason gets this long, plus three cycles, to begin a rewind. */
 const PATIENCE_MS = 60_000
 /** The first release whose agent knows when a PITR would mislead pg_rewind. */
-const CHECKS_REWINDS = [5, 3]
+const FIRST_SAFE_REWIND_VERSION = [5, 3]
 
 function replicasOf(group: Group): readonly Target[] {
   const leader = leaderMember(group.view)
@@ -31,7 +34,7 @@ function replicasOf(group: Group): readonly Target[] {
 }
 
 /** Asks a replica to reinitialize. Without `force` its agent refuses while pg_rewind runs. @returns the refusal, or `null` if it has accepted */
-async function askForCopy(session: Session, target: Target, force: boolean): Promise<string | null> {
+async function requestReinit(session: Session, target: Target, force: boolean): Promise<string | null> {
   const body = { force, from_leader: true, allow_slot_loss: true }
   const answer = await callMember(session, target, {
     method: 'POST',
@@ -46,13 +49,13 @@ async function askForCopy(session: Session, target: Target, force: boolean): Pro
 /**
  * Has a replica reinitialize, and waits until its status shows the copy under way, which alone proves that the old data are gone. An accepted
  * request is no proof, because the agent may then check the leader for hours, or give up. Being on the leader's timeline is no proof either, because
- * the agent may have got there by a rewind, even during the pause.
+ * the agent may have got there by a rewind, even while the cluster is paused.
  * @returns why the old data may still be there, or `null` if they are gone
  */
 async function discardData(session: Session, target: Target): Promise<string | null> {
   let refusal: string | null = null
   await poll(session, { everyMs: RETRY_MS, limitMs: PATIENCE_MS }, async () => {
-    refusal = await askForCopy(session, target, true)
+    refusal = await requestReinit(session, target, true)
     return refusal === null
   })
   if (refusal !== null) return refusal
@@ -65,7 +68,7 @@ async function discardData(session: Session, target: Target): Promise<string | n
     if (await poll(session, { everyMs: COPY_POLL_MS, limitMs: PATIENCE_MS }, isCopying)) return 'gone'
     // The status does not say whether the agent is still preparing the copy, but its answer to another request does. If the agent has given up,
     // that request starts the next attempt.
-    const isAtWork = (await askForCopy(session, target, false))?.includes('reinitialize already in progress')
+    const isAtWork = (await requestReinit(session, target, false))?.includes('reinitialize already in progress')
     return !isAtWork && ++attempts > COPY_ATTEMPTS && 'given up'
   })
   return outcome === 'gone' ? null : `${target.name} has accepted the request, but has not begun the copy: see its log`
@@ -78,7 +81,9 @@ async function discardData(session: Session, target: Target): Promise<string | n
  * @throws {CtlError} unless each of them has given up its data
  */
 export async function copyOlderReplicas(session: Session, group: Group): Promise<readonly string[]> {
-  const older = replicasOf(group).filter(({ member }) => isVersionBelow(member.data.agentVersion, CHECKS_REWINDS))
+  const older = replicasOf(group).filter(({ member }) =>
+    isVersionBelow(member.data.agentVersion, FIRST_SAFE_REWIND_VERSION),
+  )
   for (const target of older) {
     session.terminal.write(`${target.name} has an agent older than 5.3. Waiting until it begins a new copy\n`)
     const obstacle = await discardData(session, target)
@@ -118,7 +123,7 @@ export async function awaitReplicas(
     // A delayed replica would reach the new timeline only after its delay, which may be hours.
     const isDelayed = parseVote(status['vote'])?.replayWaits === true
     if (copied.has(target.name) || !(isStuck(target.name, status) || cannotRewind || isDelayed)) return
-    const refusal = await askForCopy(session, target, false)
+    const refusal = await requestReinit(session, target, false)
     if (refusal === null) {
       copied.add(target.name)
       const why = isDelayed ? 'has a delayed or paused replay' : 'cannot be rewound'

@@ -1,4 +1,7 @@
-/** Reads the state of the primary cluster and of its standby cluster before each step of `swap-clusters`, which exchanges their roles. */
+/**
+ * Reads the state of the primary cluster (the source) and of its standby cluster (the target) before each step of `swap-clusters`, which exchanges
+ * their roles. `wanted` is the cluster that the user wants as the primary cluster, and `other` is its partner.
+ */
 
 import { type ClusterView, lockOwner, memberNamed } from '../../cluster/keys/view.ts'
 import { askStore } from '../dcs/reading.ts'
@@ -16,7 +19,7 @@ export interface Site {
 
 export type Sites = Readonly<Record<keyof Sides, Site>>
 
-const STATUS_MS = 3000
+const STATUS_LIMIT_MS = 3000
 const READS_MAX = 10
 
 /**
@@ -34,10 +37,11 @@ export async function look({ wanted, other }: Sites): Promise<Sides> {
     if (first.config?.version === before.config?.version) {
       // While the target awaits its promotion, a source that has published its shutdown checkpoint is not asked for its status, because a slow
       // answer would delay the promotion.
-      const isUndecided = (view: ClusterView): boolean => groupOf(null, view).settings.clusterSwap?.phase === 'prepared'
+      const awaitsPromotion = (view: ClusterView): boolean =>
+        groupOf(null, view).settings.clusterSwap?.phase === 'prepared'
       const [one, two] = await Promise.all([
-        sideOf(wanted, label(wanted), first, isUndecided(second)),
-        sideOf(other, label(other), second, isUndecided(first)),
+        sideOf(wanted, label(wanted), first, awaitsPromotion(second)),
+        sideOf(other, label(other), second, awaitsPromotion(first)),
       ])
       return { wanted: one, other: two }
     }
@@ -60,27 +64,27 @@ async function sideOf(
   { session, scope }: Site,
   name: string,
   view: ClusterView,
-  isPeerUndecided: boolean,
+  peerAwaitsPromotion: boolean,
 ): Promise<Side> {
   const { settings } = groupOf(null, view)
   const side = { scope, name, view, settings, document: view.config?.document ?? {} }
   const swap = settings.clusterSwap
-  if (swap?.shutdown && isPeerUndecided)
+  if (swap?.shutdown && peerAwaitsPromotion)
     return { ...side, leader: { kind: 'down', reason: 'its primary has shut down' }, formerLeader: null }
   const owner = lockOwner(view)
   const former = swap?.leader ?? owner
   const [leader, formerLeader] = await Promise.all([
-    ask(session, view, owner),
-    former === owner ? null : ask(session, view, former),
+    askServerState(session, view, owner),
+    former === owner ? null : askServerState(session, view, former),
   ])
   return { ...side, leader, formerLeader }
 }
 
-async function ask(session: Session, view: ClusterView, member: string | null): Promise<Server> {
+async function askServerState(session: Session, view: ClusterView, member: string | null): Promise<Server> {
   if (member === null) return { kind: 'silent', reason: 'it has no leader' }
   const apiUrl = memberNamed(view, member)?.data.apiUrl
   if (!apiUrl) return { kind: 'silent', reason: `${member} has no REST address` }
-  const answer = await callAt(session, apiUrl, { method: 'GET', endpoint: 'patroni', limitMs: STATUS_MS })
+  const answer = await callAt(session, apiUrl, { method: 'GET', endpoint: 'patroni', limitMs: STATUS_LIMIT_MS })
   return answer.kind === 'answered'
     ? parseServer(member, answer.body)
     : { kind: 'silent', reason: `${member} is unreachable: ${answer.reason}` }

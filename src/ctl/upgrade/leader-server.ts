@@ -7,13 +7,13 @@ import { CtlError } from '../errors.ts'
 import type { Session } from '../session.ts'
 import type { SqlSession } from '../sql/client.ts'
 
-/** The primary of a cluster. It keeps one connection to each database that was queried, until `close`. */
+/** Runs the SQL of `matriarchctl upgrade` on the primary of a cluster. It keeps one connection to each database that was queried, until `close`. */
 export class LeaderServer implements Server {
   readonly login: Login
   readonly #session: Session
-  readonly #open = new Map<string, SqlSession>()
+  readonly #connections = new Map<string, SqlSession>()
   /** The last statement of each database. The next one waits for it, because a connection runs one at a time. */
-  readonly #last = new Map<string, Promise<Rows>>()
+  readonly #lastStatement = new Map<string, Promise<Rows>>()
 
   constructor(session: Session, login: Login) {
     this.#session = session
@@ -22,8 +22,8 @@ export class LeaderServer implements Server {
 
   rows(database: string, sql: string): Promise<Rows> {
     const run = (): Promise<Rows> => this.#run(database, sql)
-    const answer = this.#last.get(database)?.then(run, run) ?? run()
-    this.#last.set(database, answer)
+    const answer = this.#lastStatement.get(database)?.then(run, run) ?? run()
+    this.#lastStatement.set(database, answer)
     return answer
   }
 
@@ -33,17 +33,17 @@ export class LeaderServer implements Server {
   }
 
   async #run(database: string, sql: string): Promise<Rows> {
-    const connection = this.#open.get(database) ?? (await this.#connect(database))
+    const connection = this.#connections.get(database) ?? (await this.#connect(database))
     const answer = await connection.run(sql)
     if (answer.kind === 'failed') {
-      if (answer.sqlState === null) this.#forget(database)
+      if (answer.sqlState === null) this.#disconnect(database)
       throw new ServerRefused(answer.message, answer.sqlState)
     }
     return answer.kind === 'rows' ? answer.rows : []
   }
 
   close(): void {
-    for (const database of this.#open.keys()) this.#forget(database)
+    for (const database of this.#connections.keys()) this.#disconnect(database)
   }
 
   async #connect(database: string): Promise<SqlSession> {
@@ -60,14 +60,14 @@ export class LeaderServer implements Server {
     })
     if (connected.kind === 'failed')
       throw new ServerRefused(`${host}:${port}, database ${database}: ${connected.message}`, connected.sqlState)
-    this.#open.set(database, connected.session)
+    this.#connections.set(database, connected.session)
     await this.#run(database, LIFT_TIMEOUTS)
     return connected.session
   }
 
-  #forget(database: string): void {
-    this.#open.get(database)?.close()
-    this.#open.delete(database)
+  #disconnect(database: string): void {
+    this.#connections.get(database)?.close()
+    this.#connections.delete(database)
   }
 }
 

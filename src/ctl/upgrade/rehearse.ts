@@ -1,3 +1,7 @@
+/*
+ * Rehearses a major upgrade on a throwaway copy of the cluster, which shows whether the upgrade works and how long each step takes. The helpers that
+ * find the two PostgreSQL installations and the source of the copy are exported for the real upgrade.
+ */
 import { existsSync } from 'node:fs'
 import { rm } from 'node:fs/promises'
 import { join } from 'node:path'
@@ -31,11 +35,14 @@ export async function bothInstallations(
   { signal }: Session,
   version: number,
   given: { readonly to: number; readonly binDir: string | null },
-  own: string | null,
+  memberBinDir: string | null,
 ): Promise<Installations> {
   const major = Math.floor(version / 10_000)
-  const beside = own === null ? null : await findInstallation(major, own, signal)
-  const old = beside !== null && 'binDir' in beside ? beside : await findInstallation(major, null, signal)
+  const memberInstallation = memberBinDir === null ? null : await findInstallation(major, memberBinDir, signal)
+  const old =
+    memberInstallation !== null && 'binDir' in memberInstallation
+      ? memberInstallation
+      : await findInstallation(major, null, signal)
   const target = await findInstallation(given.to, given.binDir, signal)
   if ('binDir' in old && 'binDir' in target) return { old, target }
   const missing = 'binDir' in old ? given.to : major
@@ -45,8 +52,8 @@ export async function bothInstallations(
 /** Prefers a replica as the source of the copy, because it has less load than the leader. @throws {CtlError} */
 export function copySource({ config }: Session, { view }: Group): Login {
   const leader = lockOwner(view)
-  const fit = view.members.filter(({ data }) => data.state === 'running')
-  const member = fit.find(({ name }) => name !== leader) ?? fit[0]
+  const running = view.members.filter(({ data }) => data.state === 'running')
+  const member = running.find(({ name }) => name !== leader) ?? running[0]
   const { host, port } = member ? memberAddress(member) : { host: null, port: null }
   if (host === null || port === null) throw new CtlError('No member of the cluster says where its server is')
   return { host, port: String(port), ...replicationUser(config.member) }

@@ -9,6 +9,7 @@ import type { Attempt, Connection } from './connection.ts'
 import { needsToken, type ServerError, TEXT } from './errors.ts'
 import { type Dialect, readVersion } from './version.ts'
 
+/** The result of a search for etcd's servers. `unsupported`: the etcd version is not supported. `nothing`: no server gave a usable answer. */
 export type DiscoveryOutcome =
   | { readonly kind: 'found' }
   | { readonly kind: 'unsupported'; readonly text: string }
@@ -138,7 +139,7 @@ export class Topology {
     return { kind: 'found' }
   }
 
-  async #askOne(endpoint: string, budget: Budget): Promise<Found | Failed> {
+  async #askOne(endpoint: string, budget: Budget): Promise<MemberList | Failed> {
     const version = await this.#askVersion(endpoint, budget)
     if (version.kind !== 'dialect') return version
     this.#connection.apiPrefix = version.dialect.apiPrefix
@@ -170,7 +171,7 @@ export class Topology {
   }
 
   /** Goes on without etcd's member list, because some releases show it only to the user root. */
-  #withoutList(dialect: Dialect, { message }: ServerError): Found {
+  #withoutList(dialect: Dialect, { message }: ServerError): MemberList {
     if (this.#current === null)
       this.#deps.log.warning(`etcd does not list its members (${message}): using the configured hosts`)
     return { kind: 'members', dialect, urls: this.#configured, voters: null }
@@ -209,7 +210,7 @@ export class Topology {
   }
 }
 
-interface Found {
+interface MemberList {
   readonly kind: 'members'
   readonly dialect: Dialect
   readonly urls: readonly string[]
@@ -222,14 +223,14 @@ function firstGood<T extends { readonly kind: string }>(asked: readonly Promise<
   const rank = (failure: Failed): number => ['nothing', 'unsupported', 'token-wanted'].indexOf(failure.kind)
   return new Promise((resolve) => {
     let open = asked.length
-    let worst: Failed = { kind: 'nothing', reason: 'no endpoint is known' }
-    if (open === 0) resolve(worst)
+    let mostTelling: Failed = { kind: 'nothing', reason: 'no endpoint is known' }
+    if (open === 0) resolve(mostTelling)
     for (const one of asked) {
       void one.then((outcome) => {
         open -= 1
         if (isFailed(outcome)) {
-          if (rank(outcome) >= rank(worst)) worst = outcome
-          if (open === 0) resolve(worst)
+          if (rank(outcome) >= rank(mostTelling)) mostTelling = outcome
+          if (open === 0) resolve(mostTelling)
         } else {
           resolve(outcome)
         }

@@ -1,3 +1,10 @@
+/*
+ * Implements the `Dcs` port once for all backends. Each backend's adapter provides a `Tree`: reads and conditional writes of the cluster's keys, and
+ * a local cache of them (`copy`). This class knows what each key holds and when it may be written, and skips writes that would change nothing.
+ *
+ * The condition of a write (`when`) is a list of alternatives, each a list of conditions that must all hold. The effort `once` tries each DCS server
+ * once, and `persist` retries until the deadline.
+ */
 import { type FailoverRequest, printFailoverRequest } from '../../cluster/keys/failover-request.ts'
 import { type HistoryRecord, printHistory } from '../../cluster/keys/history.ts'
 import { type Member, memberDataFrom, parseMember } from '../../cluster/keys/member.ts'
@@ -30,7 +37,7 @@ import { ALWAYS, type Condition, type Keys, type Tree, type Write, type WriteOut
 
 const NO_LOCK: StoreOutcome<never> = { kind: 'refused', reason: 'a client of the DCS takes no lock' }
 
-/** The operations on a cluster, which are the same for every DCS (spec dcs.md 1.3): what each key holds, and when it may be written. */
+/** The operations on one cluster's keys (spec dcs.md 1.3), for an agent (`member`) or for a client such as `matriarchctl`. */
 export class TreeDcs implements Store {
   readonly #tree: Tree
   readonly #name: string
@@ -38,7 +45,7 @@ export class TreeDcs implements Store {
   /** Only a member has a lock; it is `null` for a client. */
   readonly #lock: LeaderKey | null
   /** Detects another running agent with this member's name. It is `null` for a client, and for a DCS that tells such agents apart itself. */
-  readonly #claim: NameClaim | null
+  readonly #nameClaim: NameClaim | null
   readonly #listeners = new Set<(event: StoreEvent) => void>()
   readonly #reader = new ViewReader()
   #last: { readonly keys: Keys; readonly view: ClusterView } | null = null
@@ -48,7 +55,7 @@ export class TreeDcs implements Store {
     this.#name = name
     this.#log = log
     this.#lock = mode === 'member' ? new LeaderKey(tree, name, log) : null
-    this.#claim = mode === 'member' && !tree.separatesNamesakes ? new NameClaim(name, () => tree.session) : null
+    this.#nameClaim = mode === 'member' && !tree.separatesNamesakes ? new NameClaim(name, () => tree.session) : null
     tree.listen((event) => {
       for (const listener of this.#listeners) listener(event)
     })
@@ -61,12 +68,13 @@ export class TreeDcs implements Store {
   async load(budget: Budget): Promise<StoreOutcome<ClusterView>> {
     const read = await this.#tree.read(budget)
     if (read.kind !== 'done') {
-      this.#claim?.missedDcs()
+      this.#nameClaim?.missedDcs()
       return read
     }
     const stored = this.#viewOf(read.value)
-    const view = this.#claim?.judge(stored) ?? stored
+    const view = this.#nameClaim?.judge(stored) ?? stored
     if (!this.#lock || view.leader?.name !== this.#name) return { kind: 'done', value: view }
+    // The leader key names this member, but the conditions of its election have not been verified since the write.
     if (this.#lock.isUnproven) {
       const proof = await this.#lock.prove(budget)
       // A condition of the election no longer held, so `prove` has just released the lock, which the view still shows.
@@ -119,9 +127,9 @@ export class TreeDcs implements Store {
 
   async renew(view: ClusterView, budget: Budget, mayCreate?: boolean, status?: Status): Promise<StoreOutcome<Lease>> {
     const document = status && this.renewalTakesStatus ? printStatus(status) : null
-    const isNews = document !== null && !this.#storedIfSame(KEYS.status, document)
+    const hasStatusChanged = document !== null && !this.#storedIfSame(KEYS.status, document)
     // A DCS that stores `status` together with the lock writes it in the same request as the renewal.
-    const beside = isNews ? { key: KEYS.status, text: printJson(document) } : undefined
+    const beside = hasStatusChanged ? { key: KEYS.status, text: printJson(document) } : undefined
     return this.#refusalIfDisplaced() ?? this.#lock?.renew(view, budget, mayCreate, beside) ?? NO_LOCK
   }
 
@@ -154,14 +162,14 @@ export class TreeDcs implements Store {
   async touchMember(data: JsonObject, budget: Budget): Promise<StoreOutcome> {
     if (!this.#lock) return { kind: 'refused', reason: 'a client of the DCS is no member' }
     const before = this.#ownMemberKey()
-    if (before) this.#claim?.notice(before)
+    if (before) this.#nameClaim?.notice(before)
     const refusal = this.#refusalIfDisplaced()
     if (refusal) return refusal
     const outcome = await this.#writeMember(data, budget)
     const version = outcome.kind === 'done' ? outcome.value : null
     const after = this.#ownMemberKey()
     const session = after?.version === version ? after.session : null
-    this.#claim?.published(memberDataFrom(data), before, version === null ? null : { version, session })
+    this.#nameClaim?.published(memberDataFrom(data), before, version === null ? null : { version, session })
     return outcome.kind === 'done' ? DONE : outcome
   }
 
@@ -172,7 +180,7 @@ export class TreeDcs implements Store {
 
   /** An agent whose member name another agent has taken over touches neither the lock nor the member key. */
   #refusalIfDisplaced(): StoreOutcome<never> | null {
-    const reason = this.#claim?.objection ?? null
+    const reason = this.#nameClaim?.objection ?? null
     return reason === null ? null : { kind: 'refused', reason }
   }
 

@@ -27,7 +27,7 @@ const GAP_MS = 45_000
  * @param events the events of all members
  */
 export function laneOf({ member, records }: MemberJournal, events: readonly JournalEvent[]): readonly Stretch[] {
-  const successions = events.filter((event) => isTaking(event) && event.member !== member)
+  const takeovers = events.filter((event) => isTaking(event) && event.member !== member)
   const lane: Stretch[] = []
   for (const record of records) {
     const last = lane.at(-1)
@@ -35,16 +35,17 @@ export function laneOf({ member, records }: MemberJournal, events: readonly Jour
     // A demotion ends the leadership long before its cycle ends, so any role but the leader's begins at the start of the cycle.
     const from = Math.max(last?.until ?? 0, part === 'leads' ? record.at : record.at - record.tookMs)
     if (last) {
+      // This block fills the time between the previous record and this one.
       const start = record.entries.find(({ what }) => what === 'start agent')
       const wasDown = from - last.until > GAP_MS || start !== undefined
       // A crash erases the last cycles of an idle replica from its journal. Its state in that time is unknown, so no role is given for that time.
       const lostMs = start && last.part === 'follows' ? Math.min(REWRITE_MS, Math.min(start.at, from) - last.until) : 0
       // A frozen leader learns of its successor late. If it were drawn as the leader until then, the chart would seem to show split-brain.
-      const next = last.part === 'leads' ? successions.find(({ at }) => at > last.until && at < from) : undefined
+      const takeover = last.part === 'leads' ? takeovers.find(({ at }) => at > last.until && at < from) : undefined
       // A crashed leader still held the lock during the cycles that its journal has lost. `inferredLane` draws it the same way.
-      const until = start && next ? Math.min(next.at, last.until + REWRITE_MS) : last.until
+      const until = start && takeover ? Math.min(takeover.at, last.until + REWRITE_MS) : last.until
       append(lane, { ...last, until })
-      const gap = wasDown ? 'down' : next ? 'busy' : last.part
+      const gap = wasDown ? 'down' : takeover ? 'busy' : last.part
       append(lane, { from: until + Math.max(0, lostMs), until: from, part: gap })
     }
     append(lane, { from, until: Math.max(from, record.until), part })

@@ -11,14 +11,16 @@ import type { Ha } from '../world.ts'
 export interface PeerLeasePorts {
   readonly lock: RevocableLock
   readonly guard: PeerGuard
-  /** The sessions on the voters' PostgreSQL through which the guard renews the lease during `fast_failover_agent_grace`. */
+  /**
+   * The guard's SQL sessions on the voters' PostgreSQL. Through them it renews the lease while the agent is away, for `fast_failover_agent_grace`.
+   */
   readonly echoes: EchoSessions
   /** How many milliseconds the guard takes to suspend a server on this host, or why that is unknown. */
   readonly timeGuard: () => Promise<number | string>
   readonly send: SendPeerLease
   /** Makes a ticket, the ID by which a voter recognizes one peer lease. It is unique even across restarts of the agent. */
   readonly newTicket: () => string
-  /** Why this member cannot arm with its local configuration; `null`: it can. */
+  /** Why this member's local configuration prevents it from arming fast failover; `null`: nothing does. */
   readonly localObstacle: () => string | null
   /** Whether the DCS can be restored from a snapshot while this agent runs. */
   readonly isDcsRestorable: boolean
@@ -55,8 +57,9 @@ export type PeerLeaseContext = PeerLeasePorts &
   }
 
 /**
- * Starts a cycle that only shows a new state of fast failover. A switchover gets none, because the release of the lock would wait for that cycle
- * while no server takes writes. The release publishes the member key itself, and the end of the demotion wakes the loop.
+ * Wakes the HA loop, so that it publishes a new state of fast failover in the member key. It does nothing during a switchover, because the release of
+ * the lock would wait for that cycle while no server takes writes. The release publishes the member key itself, and the end of the demotion wakes the
+ * loop.
  */
 export function wakeToPublish({ actions, wake }: Pick<PeerLeaseContext, 'actions' | 'wake'>): void {
   if (actions.running?.kind !== 'demote-for-request') wake()

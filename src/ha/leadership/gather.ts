@@ -65,13 +65,14 @@ async function ownServer(c: ServerScope & Pick<Cycle, 'settings' | 'dataDirector
 }
 
 /**
- * Asks the other members in parallel and only once, so that all rules see the same answers. It asks again only if a primary that this
- * member waited for has just ended, because until then the others may have received and confirmed more WAL than they reported.
+ * Gathers the facts for the race, the election for the free lock. The other members are asked in parallel and only once, so that all rules see the
+ * same answers. They are asked again only if an old primary that was still running has ended meanwhile, because until then they may have received and
+ * confirmed more WAL than they reported.
  */
 export async function gatherRaceFacts(c: ElectionSources, own: OwnFacts): Promise<RaceFacts> {
-  const hasWaited = livingPrimary(c)?.isPrimary
+  const wasPrimaryRunning = livingPrimary(c)?.isPrimary
   const facts = await askAll(c, own)
-  if (!hasWaited || livingPrimary(c) !== null) return facts
+  if (!wasPrimaryRunning || livingPrimary(c) !== null) return facts
   c.sql.forgetObservation()
   return askAll(c, own)
 }
@@ -130,15 +131,16 @@ async function askOthers(c: Asker, own: RaceFacts): Promise<readonly PeerStatus[
       const early = await askMembers(c, members, AFTER_REVOCATION_MS)
       if (haveEnoughVotersAnswered(own, early)) return [...early, ...revoked]
     }
-    // The former leader is usually lost, and the cluster has no primary while this member waits for an answer that cannot decide.
+    // The former leader is usually lost, and waiting for its answer would prolong the outage.
     const deciding = awaitedMembers(own)
     const awaited = members.filter(({ name }) => deciding.includes(name))
     const others = members.filter((member) => !awaited.includes(member))
+    // Only the members that can decide get the full time limit.
     const answers = await Promise.all([askMembers(c, awaited), askMembers(c, others, FORMER_LEADER_MS)])
     return [...answers.flat(), ...revoked]
   }
-  const isEnough = (said: readonly PeerStatus[]): boolean =>
-    areAnswersEnough({ ...own, answers: [...revoked, ...said] })
+  const isEnough = (answersSoFar: readonly PeerStatus[]): boolean =>
+    areAnswersEnough({ ...own, answers: [...revoked, ...answersSoFar] })
   if (revoked.length > 0 && isEnough([])) return revoked
   return [...revoked, ...(await askMembersUntil(c, members, isEnough))]
 }

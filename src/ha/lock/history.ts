@@ -39,16 +39,17 @@ export async function maintainHistory(
   const local = await c.dataDirectory.timelineHistory(seen.timeline)
   if (!local || local.switches.length === 0) return 'settled'
   const byTimeline = new Map(stored.map((record) => [record.timeline, record]))
+  // The history file knows neither the time of earlier promotions nor the promoted members, so those are kept from the stored records.
   const records = withPassedOver(local.switches, seen.timeline).map((line): HistoryRecord => {
     const found = byTimeline.get(line.timeline)
     const sameSwitch = found?.lsn === line.switchpoint ? found : undefined
-    const own = line.timeline === seen.timeline - 1
+    const isOwnPromotion = line.timeline === seen.timeline - 1
     return {
       timeline: line.timeline,
       lsn: line.switchpoint,
       reason: line.reason,
-      at: own ? local.modifiedAt : (sameSwitch?.at ?? null),
-      leader: own ? c.name : (sameSwitch?.leader ?? null),
+      at: isOwnPromotion ? local.modifiedAt : (sameSwitch?.at ?? null),
+      leader: isOwnPromotion ? c.name : (sameSwitch?.leader ?? null),
     }
   })
   const { maxTimelinesHistory } = c.settings

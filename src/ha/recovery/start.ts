@@ -1,7 +1,9 @@
 /**
- * A start of PostgreSQL takes time, in which the cluster moves on. An election may pass over a member that is not up yet although it has more WAL,
- * and a primary may come up after its lease has ended. So this file keeps the WAL position that a starting member reports, and ties the launch of a
- * primary to its lease and the fence.
+ * Keeps the agent's record of a start of PostgreSQL, and guards against two dangers of the time that a start takes.
+ *
+ * - An election may pass over a member that is not up yet although it has more WAL. So a starting member reports where its WAL ends on disk
+ * (`walOnDisk`).
+ * - A primary may come up after its lease has ended. So `permissionToLaunch` ties its launch to the lease and to the fence (lease guard or watchdog).
  */
 import { isDemotedBySwap } from '../../cluster/keys/cluster-swap.ts'
 import { isLocked } from '../../cluster/keys/view.ts'
@@ -24,13 +26,14 @@ export const NO_START: ServerStart = {
   walOnDisk: 'unread',
 }
 
-type Known = Pick<Memory, 'start'>
+type StartMemory = Pick<Memory, 'start'>
 
-function change(memory: Known, changes: Partial<ServerStart>): void {
+function change(memory: StartMemory, changes: Partial<ServerStart>): void {
   memory.start = { ...memory.start, ...changes }
 }
 
-export function noteStartOrdered(memory: Known, grantedMs: number | null = null): void {
+/** @param grantedMs the time limit of a requested restart */
+export function noteStartOrdered(memory: StartMemory, grantedMs: number | null = null): void {
   change(memory, { order: { grantedMs } })
 }
 
@@ -46,12 +49,16 @@ export function endStartOrder({ memory, postgres }: Pick<Ha, 'memory' | 'postgre
   noteStartAfterRepair(memory)
 }
 
-export function noteStandbyStart(memory: Known, failed: boolean, againAt: Instant): void {
+/**
+ * Records how the start of a standby went. After a failure, a single-user recovery that the agent had decided against is considered again.
+ * @param againAt the earliest time for the next attempt
+ */
+export function noteStandbyStart(memory: StartMemory, failed: boolean, againAt: Instant): void {
   change(memory, { failed, againAt })
   if (failed && memory.start.crashRecovery === 'declined') noteCrashRecovery(memory, 'untried')
 }
 
-export function noteCrashRecovery(memory: Known, crashRecovery: CrashRecovery): void {
+export function noteCrashRecovery(memory: StartMemory, crashRecovery: CrashRecovery): void {
   change(memory, { crashRecovery })
 }
 
@@ -72,18 +79,18 @@ export async function learnWalOnDisk(
 }
 
 /** Tells the candidates of an election whether the position from the control file is about to be replaced by the real end of the WAL. */
-export function noteMeasuringOnDisk(memory: Known, isMeasuring: boolean): void {
+export function noteMeasuringOnDisk(memory: StartMemory, isMeasuring: boolean): void {
   const { walOnDisk } = memory.start
   if (walOnDisk !== null && walOnDisk !== 'unread') change(memory, { walOnDisk: { ...walOnDisk, isMeasuring } })
 }
 
 /** Replaces the WAL position from the control file with the end that was found by reading the WAL. */
-export function noteWalOnDisk(memory: Known, { lsn, timeline }: WalOnDisk): void {
+export function noteWalOnDisk(memory: StartMemory, { lsn, timeline }: WalOnDisk): void {
   if (memory.start.walOnDisk !== null) change(memory, { walOnDisk: { lsn, timeline } })
 }
 
 /** A cycle has ended without a start. Whatever keeps this server down, the other members must not wait for it. */
-export function settleWalOnDisk(memory: Known): void {
+export function settleWalOnDisk(memory: StartMemory): void {
   if (memory.start.walOnDisk === 'unread') change(memory, { walOnDisk: null })
 }
 
@@ -116,6 +123,7 @@ export async function permissionToLaunch(
 ): Promise<Pick<LaunchRequest, 'mayLaunch' | 'launched'> | null> {
   const { memory, fence } = c
   if ((await c.fastFailover?.allowsLaunch()) === false && (await comesUpAsPrimary(c))) return null
+  // This cluster has been demoted to a standby cluster by `swap-clusters`, so no member may take writes.
   if (isDemotedBySwap(memory.settings) && (await comesUpAsPrimary(c))) return null
   if (memory.settings.paused || !(await comesUpAsPrimary(c))) return {}
   if (!isLeader(c) || !(await fence.activate(memory.lease.until, memory.lease.termMs))) return null

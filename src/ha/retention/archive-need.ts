@@ -14,30 +14,30 @@ import { acknowledgedEnd } from '../leadership/facts/lost-bytes.ts'
 import { isSyncActive } from '../leadership/facts/sync-mode.ts'
 import type { Cycle, Ha } from '../world.ts'
 
-type Known = Pick<Ha, 'name' | 'memory' | 'identity' | 'postgres'>
+type AgentFacts = Pick<Ha, 'name' | 'memory' | 'identity' | 'postgres'>
 
-type Recorded = Pick<Cycle, 'name' | 'memory' | 'view'>
+type ViewFacts = Pick<Cycle, 'name' | 'memory' | 'view'>
 
 /**
  * Whether the DCS has no record of an earlier primary. After a restore by hand, after a loss of the DCS or in a former standby cluster, the
  * published position and the `sync` key are missing or are this member's own. They then say nothing about what the archive has.
  */
-function lacksPrimaryRecord({ name, memory, view }: Recorded): boolean {
+function lacksPrimaryRecord({ name, memory, view }: ViewFacts): boolean {
   const { leader } = view.status
   return leader === undefined || (leader.name === name && memory.primaryRecord.wasMissing)
 }
 
 /** Remembers whether the DCS had a record of the last primary. The owner of the lock calls this before it overwrites that record. */
-export function notePrimaryRecord(c: Recorded, isPrimary: boolean): void {
+export function notePrimaryRecord(c: ViewFacts, isPrimary: boolean): void {
   c.memory.primaryRecord = { wasMissing: !isPrimary && lacksPrimaryRecord(c) }
 }
 
-export function archiveFacts(ha: Known): ArchiveFacts {
+export function archiveFacts(ha: AgentFacts): ArchiveFacts {
   return { need: () => archiveNeed(ha), timelines: () => clusterTimelines(ha) }
 }
 
 /** The timelines that belong to this cluster. A number that is only reserved for a promotion does not count: PostgreSQL may yet find it in use. */
-function clusterTimelines({ memory: { settings, store } }: Known): ClusterTimelines {
+function clusterTimelines({ memory: { settings, store } }: AgentFacts): ClusterTimelines {
   if (settings.standbyCluster) return 'any'
   const { view } = store
   if (!view) return 'unknown'
@@ -48,17 +48,22 @@ function clusterTimelines({ memory: { settings, store } }: Known): ClusterTimeli
   return { current, parent: parentTimeline(view.history, current), hasPrimary: published === current }
 }
 
-export function archiveNeed({ name, memory, identity, postgres }: Known): ArchiveNeed {
+/**
+ * What this member needs the archive for now: as its `only source` of WAL, for `missing WAL` that the last primary had, as a fallback `beside a
+ * leader` from which it can stream, or for `nothing`.
+ */
+export function archiveNeed({ name, memory, identity, postgres }: AgentFacts): ArchiveNeed {
   const { settings, store, position, freeLock } = memory
-  const isLeftAlone = settings.paused && postgres.role !== 'promoted'
-  if (isLeftAlone || settings.standbyCluster || isNostream(identity().tags)) return 'only source'
+  const isPausedStandby = settings.paused && postgres.role !== 'promoted'
+  if (isPausedStandby || settings.standbyCluster || isNostream(identity().tags)) return 'only source'
   const view = store.view ?? store.lockedView
   if (!view) return 'missing WAL'
   const owner = lockOwner(view)
   if (owner !== null && owner !== name)
     return leaderMember(view)?.data.state === 'running' ? 'beside a leader' : 'nothing'
   if (lacksPrimaryRecord({ name, memory, view })) return 'missing WAL'
-  // An operator may promote any member: then neither the `sync` key nor the votes say which commits it has.
+  // An operator may order the promotion of any member, by a failover request that names no leader (the win is then `order`). In that case no election
+  // has shown which commits the member has.
   const isElected = owner === name ? (freeLock.win ?? 'order') !== 'order' : pending(view.failover)?.leader !== null
   // The election has proven by the `sync` key that the winner has every commit. The key is not read again, because the winner rewrites it.
   if (owner === name && isElected && isSyncActive({ view, settings }) && !settings.checkUnconfirmedLag) return 'nothing'

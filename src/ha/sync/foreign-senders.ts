@@ -30,16 +30,17 @@ export async function excludeForeignSenders(c: SyncScope & Pick<Cycle, 'problems
   if (!seen || seen.inRecovery) return true
   const live = parseStandbyNames(seen.synchronousStandbyNames)
   const listed = new NameSet(live?.members.map(memberNames(c)))
-  const counted = listed.with(c.view.sync.voters)
+  // The names under which a sender's confirmation counts: those in `synchronous_standby_names`, and the standbys in the `sync` key.
+  const syncNames = listed.with(c.view.sync.voters)
   const others = c.view.members.map(({ name }) => name).filter((name) => name !== c.name)
-  const uses = judgeNames(c, seen, counted.with(others))
+  const uses = judgeNames(c, seen, syncNames.with(others))
   noteSync(c.memory, { nameUses: uses })
   // A client that sees the `sync` key change may ask the REST API why, so the problem is reported now and not at the end of the cycle.
   reportForeignSenders(c)
   // WAL is written because on an idle primary only new WAL shows whether a member really streams from a sender, and which of two senders is
   // stale.
   if ([...uses.values()].some(({ verdict }) => verdict !== null && verdict !== 'proven')) await c.sql.nudgeWal(c.signal)
-  const foreign = counted.names().filter((name) => isRefuted(uses.get(name.toLowerCase())))
+  const foreign = syncNames.names().filter((name) => isRefuted(uses.get(name.toLowerCase())))
   if (foreign.length === 0) return true
   c.log.warning(`A foreign WAL sender may have confirmed commits as ${foreign.join(', ')}: emptying the sync key`)
   // A new primary would otherwise keep the misused name in `synchronous_standby_names` while it waits for its standbys.
@@ -47,6 +48,7 @@ export async function excludeForeignSenders(c: SyncScope & Pick<Cycle, 'problems
   return (await revokeVoters(c)) === 'done'
 }
 
+/** Judges for each name whether the WAL senders that use it serve that member (`proven`) or a foreign client (`isRefuted`). */
 function judgeNames(c: SyncScope, seen: Observation, names: NameSet): ReadonlyMap<string, NameUse> {
   const { view, settings, memory, clock } = c
   const nameOf = memberNames(c)

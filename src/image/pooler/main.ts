@@ -1,3 +1,7 @@
+/*
+ * The main process of a pooler pod. It runs PgBouncer, and beside it `matriarch router`, which points PgBouncer at the current primary. Both end with
+ * this process.
+ */
 import { type ChildProcess, execFileSync, spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { existsSync } from 'node:fs'
@@ -11,41 +15,38 @@ import { exitAfterOutput } from '../../system/exit.ts'
 import { FILES, FOLDER, PORT, poolerConfiguration } from './configuration.ts'
 
 /** The program exits with this code if variables are invalid. */
-const REFUSED = 78
+const EXIT_BAD_CONFIG = 78
 const POLL_MS = 200
 const RESTART_MS = 1000
-const CERTIFICATE_MS = 60_000
+const CERTIFICATE_POLL_MS = 60_000
 /** Kubernetes nodes go on sending new clients to a pod for a moment after it has left its Service. */
 const LATE_CLIENTS_MS = 5000
 const NEVER = new AbortController().signal
 
 const say = (line: string): boolean => process.stderr.write(`matriarch pooler: ${line}\n`)
 
-/**
- * This is the main process of a pooler pod. It runs the router and PgBouncer, which end with it.
- * @returns the exit code
- */
-async function pool(): Promise<number> {
+/** @returns the exit code */
+async function runPod(): Promise<number> {
   const end = new AbortController()
   for (const signal of ['SIGTERM', 'SIGINT'] as const) process.on(signal, () => end.abort())
   const minor = Number(/ 1\.(\d+)/.exec(execFileSync('pgbouncer', ['--version'], { encoding: 'utf8' }))?.[1])
   const made = poolerConfiguration(process.env, { hostName: hostname(), minor })
   if (made.kind === 'refused') {
     for (const problem of made.problems) say(problem)
-    return REFUSED
+    return EXIT_BAD_CONFIG
   }
   // An earlier container of this pod may have left the address of an old primary.
   await rm(FOLDER, { recursive: true, force: true })
   await mkdir(FOLDER, { mode: 0o700 })
   for (const { path, text } of made.files) await putFile(path, text, 0o600)
-  return Promise.race([keepRouter(end.signal), serve(made.tlsFiles, end.signal)])
+  return Promise.race([superviseRouter(end.signal), runPgBouncer(made.tlsFiles, end.signal)])
 }
 
 /**
  * Restarts the router when it dies; clients keep their connections meanwhile. When Kubernetes ends the pod, SIGUSR2 makes the router deregister, so
  * that the members do not report it as missing.
  */
-async function keepRouter(end: AbortSignal): Promise<never> {
+async function superviseRouter(end: AbortSignal): Promise<never> {
   let router: ChildProcess | undefined
   end.addEventListener('abort', () => router?.kill('SIGUSR2'))
   for (;;) {
@@ -56,20 +57,24 @@ async function keepRouter(end: AbortSignal): Promise<never> {
   }
 }
 
-async function serve(tlsFiles: readonly string[], end: AbortSignal): Promise<number> {
+async function runPgBouncer(tlsFiles: readonly string[], end: AbortSignal): Promise<number> {
   say('PgBouncer starts when the router has found the primary')
   await pollUntil(clock, { everyMs: POLL_MS, signal: end }, () => existsSync(FILES.databases))
   if (end.aborted) return 0
   const pgbouncer = start('pgbouncer', [FILES.pgbouncer])
-  const served = followCertificates(tlsFiles, pgbouncer, end).then(waitForClients)
+  const served = reloadOnNewCertificates(tlsFiles, pgbouncer, end).then(waitForClients)
   return Promise.race([once(pgbouncer, 'exit').then(() => 1), served.then(() => 0)])
 }
 
-async function followCertificates(paths: readonly string[], pgbouncer: ChildProcess, end: AbortSignal): Promise<void> {
+async function reloadOnNewCertificates(
+  paths: readonly string[],
+  pgbouncer: ChildProcess,
+  end: AbortSignal,
+): Promise<void> {
   const read = async (): Promise<string> => (await Promise.all(paths.map((path) => readFile(path, 'utf8')))).join()
   let known = await read()
   while (!end.aborted) {
-    await clock.sleep(CERTIFICATE_MS, end)
+    await clock.sleep(CERTIFICATE_POLL_MS, end)
     const now = await read().catch(() => known)
     if (now !== known) pgbouncer.kill('SIGHUP')
     known = now
@@ -98,7 +103,7 @@ function start(program: string, args: readonly string[]): ChildProcess {
   return spawn(program, args, { stdio: 'inherit', env })
 }
 
-pool().then(
+runPod().then(
   (code) => exitAfterOutput(code, RESTART_MS),
   (error: unknown) => {
     say(errorText(error))

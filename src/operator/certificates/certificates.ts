@@ -76,13 +76,13 @@ async function issueOrRenew(
   const { manifest, clock, log } = scope
   const nowMs = clock.wallMs()
   // The clocks of clients may be behind ours.
-  const lasting = (count: number): Validity => ({ fromMs: nowMs - DAY_MS, untilMs: nowMs + count * DAY_MS })
-  const kept = await ensureSecret(scope, authoritySecret(manifest.name), () =>
-    filesOf(newAuthority(`${manifest.name} CA`, lasting(AUTHORITY_DAYS))),
+  const validFor = (count: number): Validity => ({ fromMs: nowMs - DAY_MS, untilMs: nowMs + count * DAY_MS })
+  const caSecret = await ensureSecret(scope, authoritySecret(manifest.name), () =>
+    filesOf(newAuthority(`${manifest.name} CA`, validFor(AUTHORITY_DAYS))),
   )
-  if (typeof kept === 'string') return kept
-  const authority = { certificate: kept['tls.crt'] ?? '', key: kept['tls.key'] ?? '' }
-  const issue = (): SecretData => filesOf(newServerCertificate(authority, hosts, lasting(days)))
+  if (typeof caSecret === 'string') return caSecret
+  const authority = { certificate: caSecret['tls.crt'] ?? '', key: caSecret['tls.key'] ?? '' }
+  const issue = (): SecretData => filesOf(newServerCertificate(authority, hosts, validFor(days)))
   const server = await ensureSecret(scope, name, () => ({ ...issue(), 'ca.crt': authority.certificate }))
   if (typeof server === 'string') return server
   const changes = renewal(server, { authority: authority.certificate, hosts, nowMs }, issue)

@@ -103,12 +103,13 @@ export async function finishSettingAside(dataDir: string): Promise<void> {
   await moveLinkedPlaces(newest.path, dataDir, newest.suffix, 'keep')
 }
 
+/** Limits which old data directories `deleteReplacedData` may delete. */
 export interface Deletion {
   /** The source's system identifier, while there is no copy yet. */
   readonly system?: string
   /** The system identifier that the same database had before an upgrade or a rollback. */
   readonly former?: string | undefined
-  /** All other directories stay. */
+  /** If given, only these directories may be deleted. */
   readonly only?: readonly string[]
 }
 
@@ -125,7 +126,7 @@ export async function deleteReplacedData(
   const wanted = system ?? (await peekSystemIdentifier(dataDir))
   const inService = await Promise.all((await linkedPlaces(dataDir)).map(({ target }) => resolved(target)))
   for (const { path, suffix } of await oldDirectories(dataDir)) {
-    if (!suffix.startsWith('.replaced') || only?.includes(path) === false || (await isWorkedIn(path))) continue
+    if (!suffix.startsWith('.replaced') || only?.includes(path) === false || (await isCwdOfAnyProcess(path))) continue
     // Old data with another system identifier stay: the cluster may have been created anew while this member looked empty.
     const own = await peekSystemIdentifier(path)
     if (own !== null && own !== wanted && own !== former) {
@@ -143,7 +144,7 @@ export async function deleteReplacedData(
 }
 
 /** Whether a process works in this directory, as it does if a DBA has started a server on the old data to rescue rows. */
-async function isWorkedIn(directory: string): Promise<boolean> {
+async function isCwdOfAnyProcess(directory: string): Promise<boolean> {
   for (const pid of processIds()) if ((await resolved(`/proc/${pid}/cwd`)) === directory) return true
   return false
 }

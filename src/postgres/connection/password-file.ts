@@ -103,9 +103,9 @@ export function passwordPlaces({ postgresql }: Config): readonly string[] {
  */
 export async function passwordFileProblem(path: string): Promise<string | null> {
   const found = await lstat(path).catch(() => null)
-  const isOperators = found !== null && (isOurs(found) || found.uid === 0)
+  const isAdministrators = found !== null && (isOurs(found) || found.uid === 0)
   const isRegular = found?.isSymbolicLink() ? (await stat(path).catch(() => null))?.isFile() !== false : found?.isFile()
-  return isOperators && !isRegular ? `${path} is there and is not a regular file` : null
+  return isAdministrators && !isRegular ? `${path} is there and is not a regular file` : null
 }
 
 function text(lines: readonly string[]): string {

@@ -86,12 +86,12 @@ export function blocksWritesNow(request: Pick<StopRequest, 'blocksWrites' | 'for
  */
 export function ageSince(began: Instant): (value: string, now: Instant) => number {
   let last: string | null = null
-  let lookedAt = began
+  let checkedAt = began
   let ageMs = 0
   return (value, now) => {
-    ageMs = value === (last ?? value) ? ageMs + Math.min(elapsedMs(lookedAt, now), 3 * STOP_LOOK_MS) : 0
+    ageMs = value === (last ?? value) ? ageMs + Math.min(elapsedMs(checkedAt, now), 3 * STOP_LOOK_MS) : 0
     last = value
-    lookedAt = now
+    checkedAt = now
     return ageMs
   }
 }

@@ -1,3 +1,7 @@
+/*
+ * Polls a running shutdown of PostgreSQL, or the CHECKPOINT before it, so that a hang is reported and does not last for ever. core/stop-plan.ts
+ * decides what to do about each sample.
+ */
 import { elapsedMs } from '../../cluster/time.ts'
 import type { Clock } from '../../ports/clock.ts'
 import type { StopRequest } from '../../ports/postgres.ts'
@@ -46,15 +50,15 @@ export async function watchStop(
   const limits = { ...parts.settings(), stallMs: request.stallLimitMs ?? null, isSuspect }
   const [phaseAge, progressAge] = [ageSince(clock.now()), ageSince(clock.now())]
   const state = lastClusterState(config().postgresql.dataDir)
-  const ended = new Set<number>()
-  while (await nextLook(clock, signal)) {
+  const disconnected = new Set<number>()
+  while (await awaitNextPoll(clock, signal)) {
     if (!isSameProcessAlive(postmaster)) continue
     const sample = sampleStop(postmaster, processes, { hasBegun: hasBegun(), state: state(), senders })
     const facts: StopFacts = {
       ...sample,
-      senders: sample.senders.filter(({ pid }) => !ended.has(pid)),
+      senders: sample.senders.filter(({ pid }) => !disconnected.has(pid)),
       phaseMs: phaseAge(sample.phase, clock.now()),
-      stalledMs: progressAge(`${ended.size} ${sample.progress}`, clock.now()),
+      stalledMs: progressAge(`${disconnected.size} ${sample.progress}`, clock.now()),
       blocksWrites: blocksWritesNow(request),
     }
     if (facts.phaseMs >= REPORT_AFTER_MS) report(parts, waitsFor({ ...facts, senders: sample.senders }))
@@ -62,15 +66,15 @@ export async function watchStop(
     if (step.kind === 'end-senders')
       for (const { pid, name } of step.senders) {
         log.warning(`Disconnecting ${name}: it holds up the shutdown`)
-        ended.add(pid)
+        disconnected.add(pid)
       }
     else if (step.kind !== 'wait') {
       const archive = step.kind === 'skip-rest' && facts.archiver !== null ? '. The archive lacks the last WAL' : ''
       log.warning(`The shutdown waits no longer for ${waitsFor(facts)}${archive}`)
       return step.kind
     }
-    // The signal is repeated at each look, because a sender with a full socket blocks again while it sends its error message.
-    for (const { pid } of sample.senders) if (ended.has(pid)) signalProcess(pid, 'SIGTERM')
+    // The signal is repeated at each poll, because a sender with a full socket blocks again while it sends its error message.
+    for (const { pid } of sample.senders) if (disconnected.has(pid)) signalProcess(pid, 'SIGTERM')
   }
   return 'wait'
 }
@@ -85,7 +89,7 @@ export async function watchCheckpoint(
   const { clock } = parts
   const since = clock.now()
   const progressAge = ageSince(since)
-  while (await nextLook(clock, signal)) {
+  while (await awaitNextPoll(clock, signal)) {
     if (elapsedMs(since, clock.now()) >= REPORT_AFTER_MS) report(parts, 'a CHECKPOINT')
     if (stallMs !== null && progressAge(checkpointProgress(postmaster), clock.now()) >= stallMs) break
   }
@@ -97,7 +101,7 @@ function report({ log, problems }: Parts, what: string): void {
   if (problems.report('shutdown_waits', text)) log.info(text)
 }
 
-async function nextLook(clock: Clock, signal: AbortSignal): Promise<boolean> {
+async function awaitNextPoll(clock: Clock, signal: AbortSignal): Promise<boolean> {
   await clock.sleep(STOP_LOOK_MS, signal)
   return !signal.aborted
 }

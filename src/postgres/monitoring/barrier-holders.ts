@@ -1,6 +1,6 @@
 /**
  * From PostgreSQL 19 on a promotion ends with a barrier, which every process has to accept. The archiver and the checkpointer do not accept it while
- * they run a command, so an archive that hangs would prevent every failover.
+ * they run a command, so an archive that hangs would prevent every failover. The agent therefore kills a command that holds up the barrier.
  *
  * Invariant: PostgreSQL sees a killed command fail. The shell dies before the programs that it has started, because it could otherwise go on and
  * exit with 0, as in `upload | tee log`, and the segment would count as archived. The archiver logs that death as FATAL and is started again, which

@@ -33,12 +33,13 @@ export interface TimelineParts extends FetchParts, Pick<Context, 'settings' | 'l
 const PRIMARY_CYCLES = 3
 /** The number of cycles between two requests of a standby. */
 const STANDBY_CYCLES = 10
-const FILES_IN_ONE_LOOK = 8
+const MAX_FILES_PER_CHECK = 8
 
 const textOf = (path: string): Promise<string> => readFile(path, 'utf8')
 
 export class ArchivedTimelines {
   readonly #parts: TimelineParts
+  /** The highest timeline that was found in the archive beyond the cluster's own. */
   #newest: Timeline | null = null
   /** The archive is known to have this server's own history file for this timeline. */
   #confirmed: Timeline | null = null
@@ -62,13 +63,13 @@ export class ArchivedTimelines {
       // The archive is asked only every few cycles, so `foreign_timeline` can take that long to appear.
       if (facts === last.facts && ++last.cycles < every) continue
       last = { facts, cycles: 0 }
-      await this.#look(cluster, signal).catch((error: unknown) =>
+      await this.#checkArchive(cluster, signal).catch((error: unknown) =>
         log.warning(`The timelines in the archive cannot be checked: ${errorText(error)}`),
       )
     }
   }
 
-  async #look(cluster: () => ClusterTimelines, signal: AbortSignal): Promise<void> {
+  async #checkArchive(cluster: () => ClusterTimelines, signal: AbortSignal): Promise<void> {
     const { server, files, config, problems, log } = this.#parts
     if (server.state !== 'running') return
     const command = valueOf(files.inForce.recoveryConf, 'restore_command')
@@ -78,7 +79,7 @@ export class ArchivedTimelines {
     if (server.role === 'primary') await this.#checkOwnHistory(command, wal, own, signal)
     else problems.report('timeline_collision', null)
     const current = primaryTimeline(cluster())
-    const later = await this.#firstAfter(command, current ?? own, signal)
+    const later = await this.#findLaterTimeline(command, current ?? own, signal)
     const isForeign = later !== null && current !== null && current === primaryTimeline(cluster())
     const text = isForeign
       ? `the archive has ${historyFileName(later)}, but this cluster is on timeline ${current}. Another server, such as a restored copy, archives to the same place. A restore to the latest timeline would follow that server`
@@ -87,13 +88,13 @@ export class ArchivedTimelines {
   }
 
   /** Also records the newest timeline that the archive has. @returns the timeline after `known`, if the archive has it */
-  async #firstAfter(command: string, known: Timeline, signal: AbortSignal): Promise<Timeline | null> {
+  async #findLaterTimeline(command: string, known: Timeline, signal: AbortSignal): Promise<Timeline | null> {
     const first = timeline(known + 1)
-    if ((await this.#history(command, first, signal)) === null) return null
+    if ((await this.#archivedSwitchPoints(command, first, signal)) === null) return null
     const from = timeline(Math.max(first, this.#newest ?? 0))
     this.#newest = from
-    for (let id = from + 1; id < from + FILES_IN_ONE_LOOK; id++) {
-      if ((await this.#history(command, timeline(id), signal)) === null) break
+    for (let id = from + 1; id < from + MAX_FILES_PER_CHECK; id++) {
+      if ((await this.#archivedSwitchPoints(command, timeline(id), signal)) === null) break
       this.#newest = timeline(id)
     }
     return first
@@ -102,11 +103,11 @@ export class ArchivedTimelines {
   async #checkOwnHistory(command: string, wal: string, own: Timeline, signal: AbortSignal): Promise<void> {
     if (own === 1 || own === this.#confirmed) return
     const { problems, log } = this.#parts
-    const archived = await this.#history(command, own, signal)
+    const archived = await this.#archivedSwitchPoints(command, own, signal)
     if (!archived) return
     if (archived === switchPoints(await textOf(join(wal, historyFileName(own))))) {
       problems.report('timeline_collision', null)
-      if (await this.#archivePassedOver(command, wal, signal)) this.#confirmed = own
+      if (await this.#archivePlaceholders(command, wal, signal)) this.#confirmed = own
       return
     }
     const text = `another server has archived its own timeline ${own}: ${historyFileName(own)} differs from this primary's. A restore or a replica may replay that server's WAL. Move its files out of the archive, and take a new backup`
@@ -119,7 +120,7 @@ export class ArchivedTimelines {
    * timeline. It is not archived if the archive has a file of that name.
    * @returns whether the archive has a file for each skipped ID
    */
-  async #archivePassedOver(command: string, wal: string, signal: AbortSignal): Promise<boolean> {
+  async #archivePlaceholders(command: string, wal: string, signal: AbortSignal): Promise<boolean> {
     let isComplete = true
     for (const name of await passedOverFiles(wal)) {
       const { kind } = await fetchFromArchive(this.#parts, { command, name }, textOf, signal)
@@ -134,7 +135,7 @@ export class ArchivedTimelines {
   }
 
   /** @returns `null`: the archive delivers none; empty: the file is a placeholder for a skipped timeline ID */
-  async #history(command: string, id: Timeline, signal: AbortSignal): Promise<string | null> {
+  async #archivedSwitchPoints(command: string, id: Timeline, signal: AbortSignal): Promise<string | null> {
     const fetched = await fetchFromArchive(this.#parts, { command, name: historyFileName(id) }, textOf, signal)
     return fetched.kind === 'delivered' ? switchPoints(fetched.value) : null
   }

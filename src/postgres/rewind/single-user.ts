@@ -1,3 +1,7 @@
+/*
+ * pg_rewind needs a cleanly shut down server, but a crashed former primary must not accept clients again. So its crash recovery runs in single-user
+ * mode.
+ */
 import { readFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { singleUserSettings } from '../../cluster/connections/session-settings.ts'

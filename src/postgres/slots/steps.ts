@@ -33,14 +33,14 @@ const CANNOT_EXIST = ['3D000', '58P01', '42501', '55000']
  * Creates a slot of a logical upgrade, unless this server has a disabled `matriarch_upgrade` subscription. Of the two clusters of a logical upgrade,
  * the one with the disabled subscription is the publisher. Its slots have been in use, so a missing one is not created anew.
  */
-const CREATE_UNLESS_FOLLOWED = `${CREATE_LOGICAL}
+const CREATE_UNLESS_PUBLISHER = `${CREATE_LOGICAL}
 WHERE NOT EXISTS (SELECT 1 FROM pg_catalog.pg_subscription WHERE subname = 'matriarch_upgrade' AND NOT subenabled)`
 
 const ADVANCE_PHYSICAL = `SELECT pg_catalog.pg_replication_slot_advance(s.slot_name, m.lsn)
 FROM ROWS FROM (pg_catalog.unnest($1::pg_catalog.text[]), pg_catalog.unnest($2::pg_catalog.pg_lsn[])) AS m (name, lsn)
 JOIN pg_catalog.pg_replication_slots AS s ON s.slot_name OPERATOR(pg_catalog.=) m.name::pg_catalog.name AND NOT s.active`
 
-/** Carries out the steps of a plan: the SQL that creates, drops and advances slots. */
+/** Creates, drops and advances this server's replication slots by SQL, following the steps that plan.ts has derived from the wanted slots. */
 export class SlotSteps {
   readonly #parts: Parts
   readonly #advance: LogicalAdvance
@@ -71,7 +71,7 @@ export class SlotSteps {
   }
 
   /** A statement that the agent has cancelled, as it does when it stops, is no error. */
-  #failed(what: string, failure: SqlFailure, signal: AbortSignal): void {
+  #logFailure(what: string, failure: SqlFailure, signal: AbortSignal): void {
     if (!isGivenUp(signal)) this.#parts.log.error(`${what}: ${failureText(failure)}`)
   }
 
@@ -108,7 +108,7 @@ export class SlotSteps {
     const { log, sql } = this.#parts
     if (message) log.info(message)
     const outcome = await sql.query(DROP, [name], signal)
-    if (outcome.kind !== 'rows') return this.#failed(`Slot '${name}' could not be dropped`, outcome, signal)
+    if (outcome.kind !== 'rows') return this.#logFailure(`Slot '${name}' could not be dropped`, outcome, signal)
     const [row] = outcome.rows
     if (row?.['active'] === true)
       log.error(`Slot '${name}' should be dropped, but stays while a client is connected to it`)
@@ -141,7 +141,7 @@ export class SlotSteps {
     const isOfUpgrade = isUpgradeSlot(name)
     const outcome = await this.#inDatabase(
       database,
-      isOfUpgrade ? CREATE_UNLESS_FOLLOWED : CREATE_LOGICAL,
+      isOfUpgrade ? CREATE_UNLESS_PUBLISHER : CREATE_LOGICAL,
       [name, plugin],
       signal,
     )
@@ -169,7 +169,7 @@ export class SlotSteps {
     if (outcome.kind === 'error' && others.length > 0) {
       for (const one of moves) if (!signal.aborted) await this.#advancePhysical([one], signal)
     } else if (outcome.sqlState !== SLOT_IN_USE)
-      this.#failed(`Failed to advance physical replication slot '${move?.name}'`, outcome, signal)
+      this.#logFailure(`Failed to advance physical replication slot '${move?.name}'`, outcome, signal)
     // A slot that is in use is no error: its member has come back since the observation, and advances it itself.
   }
 }

@@ -8,7 +8,7 @@ import type { Lsn } from '../../cluster/wal/lsn.ts'
 import type { Observation } from '../../ports/postgres-sql.ts'
 import { isAcknowledged } from '../slots/gaps.ts'
 
-/** What `WalKeeper` tells `ServerSlots`. */
+/** The slots that the guard of the WAL disk (`WalKeeper`) gives up. The slot management (`ServerSlots`) records them in the DCS. */
 export interface GivenUpSlots {
   /** Expendable slots that a primary is about to give up. Invariant: none is touched before the DCS has its gap, so no crash can hide the loss. */
   readonly condemned: readonly string[]
@@ -16,7 +16,10 @@ export interface GivenUpSlots {
   readonly dropped: ReadonlyMap<string, Lsn>
 }
 
-/** Opens a gap for each slot that is about to be given up, and takes the gap back if a logical slot was spared after all. */
+/**
+ * Returns the DCS slot records with a gap for each slot that is about to be given up, unless the user has already acknowledged that loss. The gap is
+ * removed again if a logical slot was not dropped after all, and still retains the WAL from before the gap.
+ */
 export function withCondemned(
   records: SlotRecords,
   { condemned, dropped }: GivenUpSlots,

@@ -1,3 +1,7 @@
+/*
+ * Asks a running server what retains its WAL: replication slots, the archiver, `wal_keep_size` and the last checkpoint. The agent needs this to
+ * decide what it can release when WAL is about to fill the disk.
+ */
 import { slotName } from '../../cluster/connections/slot-name.ts'
 import { parseStandbyNames } from '../../cluster/connections/standby-names.ts'
 import { type Lsn, maxLsn, parseLsn, ZERO_LSN } from '../../cluster/wal/lsn.ts'

@@ -1,5 +1,6 @@
 /**
- * A member becomes leader by winning two ballots. The pre-vote changes no term and no disk, so a member that cannot win disturbs no leader. The vote
+ * The leader election of the built-in Raft.
+ * A member must win two ballots. The pre-vote changes no term and writes nothing, so a member that cannot win disturbs no leader. The vote
  * is binding: a member gives one in each term, and only to a candidate whose log is at least as recent as its own.
  *
  * An answer counts while its ballot is open, whatever role the asking member has by then. A vote and a pre-vote can be open at once. So a candidate
@@ -22,6 +23,7 @@ export function preCampaign(state: State): void {
   openBallot(state, { kind: 'pre-vote', lastIndex, lastTerm }, state.hardState.term + 1, () => campaign(state, false))
 }
 
+/** @param transfer the leader has handed over to this member, so voters may vote for it although they have just heard from that leader */
 export function campaign(state: State, transfer: boolean): void {
   if (!mayCampaign(state)) return
   const { lastIndex, lastTerm } = state.log

@@ -1,3 +1,8 @@
+/*
+ * The commands of the key-value store that the built-in Raft replicates, and their results. As in etcd, a write is a conditional transaction, and a
+ * key may be bound to a lease with which it expires.
+ */
+
 /**
  * The log stores these commands as JSON. A client first opens a session and then numbers its requests, so that a request which it repeats
  * after a lost answer is not carried out twice.

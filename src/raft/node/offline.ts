@@ -17,8 +17,8 @@ export async function foundOffline(
   options: NodeOptions,
   keys: Readonly<Record<string, string>>,
 ): Promise<string | null> {
-  const busy = await portObstacle(options.bind)
-  if (busy !== null) return busy
+  const portProblem = await portObstacle(options.bind)
+  if (portProblem !== null) return portProblem
   const [group, idSuffix] = [randomBytes(8).toString('hex'), randomBytes(6).toString('hex')]
   const folder = folderOf(options)
   const opened = await Storage.open(folder, makeNodeId(options.selfAddress, idSuffix))

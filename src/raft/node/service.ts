@@ -1,3 +1,7 @@
+/*
+ * The server side of the built-in Raft's requests: reads, writes (`submit`), status, and changes of the membership. Before a member is admitted, its
+ * `MembershipReport` shows which Raft group its log belongs to, because a log of another group must never be mixed with this group's.
+ */
 import type { JsonObject } from '../../cluster/text/json.ts'
 import { elapsedMs, type Instant } from '../../cluster/time.ts'
 import type { Budget, Clock } from '../../ports/clock.ts'
@@ -62,7 +66,7 @@ export class Service {
       case 'add':
       case 'remove':
       case 'transfer':
-        return this.#atLeader(request)
+        return this.#runAtLeader(request)
     }
   }
 
@@ -104,18 +108,18 @@ export class Service {
   #read(prefix: string): Promise<JsonObject> {
     const { replica } = this.#driver
     return this.#answerInTime((done) => {
-      const forget = replica.read((confirmed) => {
+      const cancel = replica.read((confirmed) => {
         done(
           confirmed
             ? { keys: replica.kvs.withPrefix(prefix).map((kv) => ({ ...kv })) }
             : { failed: 'no leader is elected at the moment' },
         )
       })
-      return forget
+      return cancel
     })
   }
 
-  async #atLeader(request: LeaderRequest): Promise<JsonObject> {
+  async #runAtLeader(request: LeaderRequest): Promise<JsonObject> {
     const { raft } = this.#driver.replica
     const { leader } = raft
     if (raft.isLeader) return this.#carryOutAsLeader(request)
@@ -147,7 +151,10 @@ export class Service {
     }
   }
 
-  /** A member of a release without group IDs sends no report, and asks to join even with another group's log. So the leader fetches its report. */
+  /**
+   * Handles a member's own request to join. An older release without group IDs sends no report (`asker`), and asks to join even with another group's
+   * log. So the leader then fetches the report itself.
+   */
   async #join(id: NodeId, asker: MembershipReport | null): Promise<JsonObject> {
     const report = asker ?? (await this.#reportFrom(addressOf(id)))
     if (typeof report === 'string') return retryLater(report)
@@ -232,9 +239,9 @@ export class Service {
         time.done()
         resolve(answer)
       }
-      const forget = begin(done)
+      const cancel = begin(done)
       time.budget.signal.addEventListener('abort', () => {
-        forget?.()
+        cancel?.()
         resolve(retryLater('it takes too long'))
       })
       this.#driver.kick()

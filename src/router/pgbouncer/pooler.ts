@@ -18,7 +18,9 @@ import { type Databases, includeText, putIncludeFile } from './include-file.ts'
 import type { Lookup } from './lookup.ts'
 
 export interface PoolerConfig {
+  /** The Unix socket of PgBouncer's admin console. */
   readonly socket: string
+  /** The file that PgBouncer's configuration includes, and into which the router writes the servers' addresses. */
   readonly include: string
   readonly databases: Databases
   /** Databases for clients that only read. */
@@ -43,6 +45,7 @@ interface Pause {
   readonly ended: Promise<string | null>
 }
 
+/** A request to hold the clients, that is to make them wait in PgBouncer's queue while the primary changes. */
 export interface HoldOrder {
   /** The reason for the hold, for the log. */
   readonly because: string
@@ -53,10 +56,10 @@ export interface HoldOrder {
 }
 
 /** How long a hold waits for PgBouncer's running server logins if the primary is lost. It is short, because a login to a lost server never ends. */
-const LOST_LOGINS_MS = 50
+const LOST_PRIMARY_DRAIN_MS = 50
 const LOGINS_POLL_MS = 5
 /** For this long after a resume, the pooler retries a failed login at once. */
-const EAGER_MS = 1000
+const FAST_LOGIN_RETRY_MS = 1000
 /** The answer to PAUSE may take as long as the whole hold, so its timeout is the hold limit plus this margin. */
 const PAUSE_MARGIN_MS = 5000
 /** This count is reported when transactions keep a PAUSE from ending, but cannot be counted. */
@@ -75,20 +78,20 @@ export class Pooler {
   readonly #deadMan: DeadMan
   /** The PAUSE that is in force or being sent. It resolves to `null` if PAUSE could not begin. */
   #pause: Promise<Pause | null> | null = null
-  /** Runs the orders to this pooler one at a time, and retries the latest. */
-  readonly #insistence: Insistence
+  /** Runs the commands to this pooler one at a time, and retries the latest. */
+  readonly #commands: Insistence
 
   constructor(config: PoolerConfig, { clock, log }: { readonly clock: Clock; readonly log: Log }) {
     this.config = config
     this.#clock = clock
     this.#log = log
-    this.#insistence = new Insistence(config.socket, { clock, log })
+    this.#commands = new Insistence(config.socket, { clock, log })
     this.#deadMan = new DeadMan(config.socket, clock)
   }
 
   /** Whether the last command to PgBouncer has failed, or PgBouncer has stopped since. */
   get isFailing(): boolean {
-    return this.#insistence.isFailing || !existsSync(this.config.socket)
+    return this.#commands.isFailing || !existsSync(this.config.socket)
   }
 
   /** Holds the clients. Running transactions may finish, and new ones wait. */
@@ -113,7 +116,7 @@ export class Pooler {
   }
 
   #begin(order: HoldOrder): Promise<Pause | null> {
-    const pause = this.#insistence
+    const pause = this.#commands
       .carryOutOnce(() => this.#beginPause(order))
       .catch((error: unknown) => {
         this.#log.error(`${this.config.socket}: clients do not wait: ${errorText(error)}`)
@@ -133,7 +136,7 @@ export class Pooler {
       // Without a writable include file, clients would wait for a server that the router cannot send them to.
       await access(dirname(this.config.include), constants.W_OK)
       await this.#armDeadMan(settings)
-      await this.#endLogins(console, answerMs === null ? LOST_LOGINS_MS : answerMs / 2)
+      await this.#drainServerLogins(console, answerMs === null ? LOST_PRIMARY_DRAIN_MS : answerMs / 2)
       const ended = console.tell('PAUSE')
       this.#log.info(`${this.config.socket}: clients wait: ${because}`)
       return { console, ended }
@@ -147,7 +150,7 @@ export class Pooler {
    * PAUSE aborts a running server login, and PgBouncer then refuses the clients that come after the pause until a login succeeds. So the
    * pool is shrunk to stop new logins, and the running ones may finish. Meanwhile the clients share the existing connections.
    */
-  async #endLogins(console: Console, limitMs: number): Promise<void> {
+  async #drainServerLogins(console: Console, limitMs: number): Promise<void> {
     const deadline = later(this.#clock.now(), limitMs)
     await console.tell('SET default_pool_size = 1')
     const polling = { everyMs: LOGINS_POLL_MS, limitMs: deadline - this.#clock.now(), signal: NEVER }
@@ -162,13 +165,13 @@ export class Pooler {
   lead(target: Target, readers: readonly Reader[] = []): Promise<boolean> {
     const pause = this.#pause
     this.#pause = null
-    return this.#insistence.carryOut(async () => {
+    return this.#commands.carryOut(async () => {
       const { include } = this.config
       const written = putIncludeFile(include, includeText(this.config, target, readers))
       // Clients are released even if the file cannot be written. They then see errors, as they would without a router.
       await written.catch(() => undefined)
       this.#deadMan.runOut()
-      await this.#release((await pause)?.console)
+      await this.#reloadAndResume((await pause)?.console)
       await written
       await this.#verify(target)
     })
@@ -194,7 +197,7 @@ export class Pooler {
 
   /** Ends the retries. */
   close(): void {
-    this.#insistence.close()
+    this.#commands.close()
   }
 
   /** Checks where the pooler really sends clients, because PgBouncer gives no error for a file that it does not read. */
@@ -244,7 +247,7 @@ export class Pooler {
   }
 
   /** Reloads and resumes the pooler. Its commands must follow each other without delay, or new logins would go to the old server and fail. */
-  async #release(paused: Console | undefined): Promise<void> {
+  async #reloadAndResume(paused: Console | undefined): Promise<void> {
     const console = await Console.open(this.config.socket)
     try {
       // RELOAD reads the include file, and undoes the settings that were made for the PAUSE, even those of a router that was killed.
@@ -264,7 +267,7 @@ export class Pooler {
   }
 
   async #restoreLoginRetry(retry: string): Promise<void> {
-    await this.#clock.sleep(EAGER_MS, NEVER)
+    await this.#clock.sleep(FAST_LOGIN_RETRY_MS, NEVER)
     try {
       const console = await Console.open(this.config.socket)
       // A value other than the router's temporary 0 means that PgBouncer has reloaded its file since, which may have a newer setting.

@@ -1,3 +1,7 @@
+/*
+ * Rewrites `pgbouncer.ini` so that it includes the file in which the router names the primary. With `lookup`, PgBouncer is also set up to ask the
+ * database for its clients' passwords. A configuration that already serves databases of the user's is never replaced.
+ */
 import { execFile } from 'node:child_process'
 import { existsSync } from 'node:fs'
 import { chown, mkdir, readFile, stat } from 'node:fs/promises'
@@ -66,10 +70,10 @@ export async function setUpPooler(
     await putFile(main, amended, mode & 0o777, { uid, gid })
     return [...written, main]
   }
-  const kept = `${main}${COPY_SUFFIX}`
-  await putFile(kept, before, mode & 0o777, { uid, gid })
+  const backupCopy = `${main}${COPY_SUFFIX}`
+  await putFile(backupCopy, before, mode & 0o777, { uid, gid })
   await putFile(main, text, mode & 0o777, { uid, gid })
-  return [...written, kept, main]
+  return [...written, backupCopy, main]
 }
 
 export interface ServiceUser {
@@ -80,7 +84,7 @@ export interface ServiceUser {
   readonly runtimeDirectories: readonly string[]
 }
 
-const ASK_MS = 10_000
+const COMMAND_LIMIT_MS = 10_000
 
 /**
  * Asks systemd for the user of the packaged PgBouncer: Debian's package chooses `postgres`, and Red Hat's `pgbouncer`.
@@ -88,22 +92,23 @@ const ASK_MS = 10_000
  */
 async function serviceUser(main: string): Promise<ServiceUser | null> {
   if (main !== PGBOUNCER_INI) return null
-  const words = async (program: string, ...args: readonly string[]): Promise<readonly string[]> => {
-    const answer = await promisify(execFile)(program, args, { timeout: ASK_MS }).catch(() => null)
+  const outputWords = async (program: string, ...args: readonly string[]): Promise<readonly string[]> => {
+    const answer = await promisify(execFile)(program, args, { timeout: COMMAND_LIMIT_MS }).catch(() => null)
     return answer?.stdout.match(/\S+/g) ?? []
   }
   const property = (key: string): Promise<readonly string[]> =>
-    words('systemctl', 'show', '--value', '-p', key, 'pgbouncer')
+    outputWords('systemctl', 'show', '--value', '-p', key, 'pgbouncer')
   const [name] = await property('User')
-  const [uid] = name === undefined ? [] : await words('id', '-u', '--', name)
+  const [uid] = name === undefined ? [] : await outputWords('id', '-u', '--', name)
   if (name === undefined || uid === undefined) return null
-  const gids = (await words('id', '-G', '--', name)).map(Number)
+  const gids = (await outputWords('id', '-G', '--', name)).map(Number)
   return { name, uid: Number(uid), gids, runtimeDirectories: await property('RuntimeDirectory') }
 }
 
 /** PgBouncer has to read the included file, which only the router's user and group may, and to create its socket and PID file in `directory`. */
 async function whyCannotStart(user: ServiceUser, ownerUid: number, directory: string): Promise<string | null> {
   const found = await stat(directory).catch(() => null)
+  // The mode is shifted so that its lowest three bits are those that apply to the user. 0o3 is the right to write and to enter.
   const rights = found && found.mode >> (found.uid === user.uid ? 6 : user.gids.includes(found.gid) ? 3 : 0)
   const isCreated = user.runtimeDirectories.includes(directory.replace(/^(\/var)?\/run\//, ''))
   const reasons = [

@@ -36,7 +36,7 @@ const SMALL_BYTES = 64e6
 /** A difference is shown with at most this many keys. If thousands of rows differ, they share their buckets, and no key may be found. */
 const EXAMPLES_MAX = 3
 /** These errors mean that the subscriber lacks the schema, the table or a column. */
-const UNDEFINED = ['3F000', '42P01', '42703']
+const MISSING_OBJECT_STATES = ['3F000', '42P01', '42703']
 
 const quoted = (name: string): string => `'"' || replace(${name}, '"', '""') || '"'`
 const COLUMNS = `SELECT string_agg(${quoted('attname')}, ', ' ORDER BY attnum) FROM pg_attribute WHERE attrelid = class.oid AND attnum > 0 AND NOT attisdropped`
@@ -64,6 +64,7 @@ export async function tablesOf(server: Server, database: string): Promise<readon
  */
 export async function compareRows(pair: DatabasePair, table: Table, report: RowReport): Promise<Verdict> {
   let reason = ''
+  // There are two attempts. `isConsistent` is the one with the lock, in which both snapshots see the same commits.
   for (const isConsistent of table.bytes < SMALL_BYTES ? [false, true] : [true, false])
     try {
       await (isConsistent ? beginConsistentSnapshots : beginSnapshots)(pair, table.quoted)
@@ -74,8 +75,8 @@ export async function compareRows(pair: DatabasePair, table: Table, report: RowR
       if (areEqual(source, follower)) return { kind: 'equal', rows: rowCount(source) }
       if (!isConsistent) continue
       const sides = await both(
-        describe(pair.source, pair.database, table, [source, follower]),
-        describe(pair.follower, pair.database, table, [follower, source]),
+        describeDifference(pair.source, pair.database, table, [source, follower]),
+        describeDifference(pair.follower, pair.database, table, [follower, source]),
       )
       return {
         kind: 'different',
@@ -83,7 +84,7 @@ export async function compareRows(pair: DatabasePair, table: Table, report: RowR
       }
     } catch (error) {
       if (!(error instanceof ServerRefused)) throw error
-      if (UNDEFINED.includes(error.sqlState ?? '')) return { kind: 'different', reason: error.message }
+      if (MISSING_OBJECT_STATES.includes(error.sqlState ?? '')) return { kind: 'different', reason: error.message }
       reason = error.message
     } finally {
       await endSnapshots(pair)
@@ -129,7 +130,7 @@ async function checksumOf(
 }
 
 /** Describes how many rows one cluster has, with the keys of some rows that are missing or different in the other cluster. */
-async function describe(
+async function describeDifference(
   server: Server,
   database: string,
   table: Table,

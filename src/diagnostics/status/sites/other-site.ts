@@ -1,4 +1,7 @@
-/* What `status` says about the other site of a cluster with `partner_site`. */
+/*
+ * The problems that `status` reports about the other site of a cluster with `partner_site`, each with its remedies (`ways`). They come from the
+ * leader's report, because only the leader polls the other site. A fault is reported only once it has lasted for a while (`isLasting`).
+ */
 import { parsePartnerSite } from '../../../cluster/partner-site.ts'
 import type { Loss } from '../../../cluster/reports/problem.ts'
 import { expectsBackups } from '../../../cluster/site-backups.ts'
@@ -20,7 +23,7 @@ export function otherSiteOf(facts: ClusterFacts): OtherSiteState | null {
   return hasPartner ? otherSiteState(reportOf(facts), facts.settings.standbyCluster !== null) : null
 }
 
-/** Whether an item about the other site already says why the standby leader gets no WAL. */
+/** Whether a problem about the other site already says why the standby leader gets no WAL. */
 export function explainsMissingWal(facts: ClusterFacts): boolean {
   const fault = reportOf(facts)?.fault
   return fault?.isLasting === true && fault.cause !== 'unasked'
@@ -31,7 +34,7 @@ export function otherSiteProblem(facts: ClusterFacts): Found | null {
   if (!report?.fault?.isLasting) return null
   const { name, fault } = report
   const isStandbySite = facts.settings.standbyCluster !== null
-  return ITEMS[fault.cause]({
+  return PROBLEM_BY_CAUSE[fault.cause]({
     ...report,
     ...fault,
     isStandbySite,
@@ -42,7 +45,7 @@ export function otherSiteProblem(facts: ClusterFacts): Found | null {
   })
 }
 
-interface Subject
+interface FaultContext
   extends Pick<OtherSiteReport, 'name' | 'role' | 'leader' | 'lag'>,
     NonNullable<OtherSiteReport['fault']> {
   readonly isStandbySite: boolean
@@ -53,7 +56,7 @@ interface Subject
   readonly error: string
 }
 
-const ITEMS: Readonly<Record<SiteFault, (subject: Subject) => Found>> = {
+const PROBLEM_BY_CAUSE: Readonly<Record<SiteFault, (subject: FaultContext) => Found>> = {
   silent: (subject) => (subject.isStandbySite ? lostPrimarySite(subject) : lostStandbySite(subject)),
   no_primary: (subject) => ({
     reason: 'primary_site_leaderless',
@@ -64,7 +67,7 @@ const ITEMS: Readonly<Record<SiteFault, (subject: Subject) => Found>> = {
         'repair_site',
         'Run matriarchctl status there. Its primary may only be cut off from this site, or may return.',
       ),
-      promotion(subject),
+      promotionRemedy(subject),
     ],
   }),
   unasked: ({ site, span, error }) => ({
@@ -91,7 +94,7 @@ const ITEMS: Readonly<Record<SiteFault, (subject: Subject) => Found>> = {
       ),
     ],
   }),
-  other_data: otherData,
+  other_data: foreignSystemProblem,
   two_primaries: ({ site, leader }) => ({
     reason: 'two_primary_sites',
     severity: 'error',
@@ -105,7 +108,7 @@ const ITEMS: Readonly<Record<SiteFault, (subject: Subject) => Found>> = {
   }),
 }
 
-function lostPrimarySite(subject: Subject): Found {
+function lostPrimarySite(subject: FaultContext): Found {
   const { site, span, error } = subject
   return {
     reason: 'primary_site_silent',
@@ -116,12 +119,12 @@ function lostPrimarySite(subject: Subject): Found {
         'repair_site',
         'A cut link looks the same, so first check from elsewhere whether it still takes writes. If you can, repair the link or start that site: that loses nothing.',
       ),
-      promotion(subject),
+      promotionRemedy(subject),
     ],
   }
 }
 
-function promotion({ scope, lag }: Subject): FoundWay {
+function promotionRemedy({ scope, lag }: FaultContext): FoundWay {
   return way(
     'promote_site',
     'Otherwise power its hosts off or block their clients (split-brain), and promote this site.',
@@ -143,7 +146,7 @@ function promotionLoss(lag: SiteLag | null): Loss {
   return { what, bytes: lag.bytes, bound: 'at_least' }
 }
 
-function lostStandbySite({ site, span, error }: Subject): Found {
+function lostStandbySite({ site, span, error }: FaultContext): Found {
   return {
     reason: 'standby_site_silent',
     severity: 'warning',
@@ -162,7 +165,7 @@ function lostStandbySite({ site, span, error }: Subject): Found {
  * Otherwise the other site may have been created anew, and this site may have the only copy of the data. If both sites have a primary, either may
  * be the one to keep.
  */
-function otherData({ isStandbySite, scope, name, role, site, detail, major }: Subject): Found {
+function foreignSystemProblem({ isStandbySite, scope, name, role, site, detail, major }: FaultContext): Found {
   const found = { reason: 'other_site_foreign', severity: isStandbySite ? 'error' : 'warning' } as const
   const areBothPrimary = !isStandbySite && role === 'primary'
   const result = areBothPrimary ? 'and a primary of its own' : `so ${isStandbySite ? 'this site' : 'it'} gets no WAL`

@@ -1,7 +1,7 @@
 /**
  * A DCS that was restored from a snapshot does not say so, and its old keys could elect a member that lacks commits. The keys are known to be current
- * only while a primary runs, because it corrects them in every cycle. This file tracks whether the agent has seen one at work since the last gap or
- * rollback in its reads. rules/outdated-dcs.ts draws the conclusions.
+ * only while a primary runs, because it corrects them in every cycle. This file tracks whether the agent has seen a working primary since the last
+ * gap (`ttl` without a read of the DCS) or rollback (a key's version went down). rules/outdated-dcs.ts draws the conclusions.
  */
 import type { Version } from '../../../cluster/keys/stored.ts'
 import { type ClusterView, leaderMember, lockOwner, memberNamed } from '../../../cluster/keys/view.ts'
@@ -22,7 +22,7 @@ export interface DcsTrust {
   readonly ledSince: Instant | null
   /** Since when every read has had this member's key, without a gap; `null`: the last one lacked it. */
   readonly listedSince: Instant | null
-  /** The highest version of `sync`, and the highest timeline that was reserved or that a member was on, since a primary last vouched for the keys. */
+  /** The highest version of `sync`, and the highest timeline that was reserved or that a member was on, since a working primary was last seen. */
   readonly syncVersion: Version | null
   readonly timeline: number
   /** The version of a `failover` key that was already there after a gap or a rollback: it may come from a snapshot. */
@@ -36,6 +36,7 @@ export interface DcsTrust {
   readonly renewal: { readonly mark: number; readonly seenAt: Instant } | null
 }
 
+/** What two successive reads are compared by: the lock's owner, the leader's published LSN, and the versions of the keys `status` and `sync`. */
 interface Read {
   readonly owner: string | null
   readonly lsn: number
@@ -88,6 +89,10 @@ export function hasGap({ readAt }: DcsTrust, now: Instant, ttlMs: number): boole
   return elapsedMs(readAt, now) >= ttlMs
 }
 
+/**
+ * Updates the trust after a successful read. It is lost after a failed read, a gap or a rollback. It is regained when the same running primary has
+ * held the lock in successive reads, and has either published a higher LSN or outlasted `LIVE_AFTER_TTLS`.
+ */
 export function trustAfterRead(
   trust: DcsTrust,
   view: ClusterView,
@@ -113,18 +118,18 @@ export function trustAfterRead(
   const renewal = hasRenewed ? { mark, seenAt: now } : trust.renewal
   const isAfterGap = hasGap(trust, now, ttlMs)
   const listedSince = memberNamed(view, self) ? ((isAfterGap ? null : trust.listedSince) ?? now) : null
-  const noted = { readAt: now, previous: read, listedSince, renewal }
+  const fromThisRead = { readAt: now, previous: read, listedSince, renewal }
   if (previous === null || isAfterGap || isRolledBack(read, previous))
-    return { ...NO_TRUST, ...highest, ...noted, foundRequest: view.failover?.version ?? null }
+    return { ...NO_TRUST, ...highest, ...fromThisRead, foundRequest: view.failover?.version ?? null }
   const leader = leaderMember(view)?.data
-  const isLed = read.owner === previous.owner && leader?.role === 'primary' && leader.state === 'running'
-  const ledSince = isLed ? (trust.ledSince ?? now) : null
+  const hasSamePrimary = read.owner === previous.owner && leader?.role === 'primary' && leader.state === 'running'
+  const ledSince = hasSamePrimary ? (trust.ledSince ?? now) : null
   const hasAdvanced = read.lsn > previous.lsn
-  const isVouchedFor = ledSince !== null && (hasAdvanced || elapsedMs(ledSince, now) >= LIVE_AFTER_TTLS * ttlMs)
+  const hasWorkingPrimary = ledSince !== null && (hasAdvanced || elapsedMs(ledSince, now) >= LIVE_AFTER_TTLS * ttlMs)
   return {
     ...trust,
-    ...(isVouchedFor ? { ...current, isConfirmed: true } : highest),
-    ...noted,
+    ...(hasWorkingPrimary ? { ...current, isConfirmed: true } : highest),
+    ...fromThisRead,
     ledSince,
     renewedAfter: hasAdvanced || hasRenewed ? trust.readAt : trust.renewedAfter,
   }

@@ -56,6 +56,7 @@ export interface OwnFacts extends ClusterFacts {
   readonly watchdogWorks: boolean
 }
 
+/** The state of this member's PostgreSQL. */
 export type OwnServer =
   | { readonly kind: 'starting' }
   | { readonly kind: 'standby' }
@@ -66,7 +67,7 @@ export type OwnServer =
       readonly systemIdentifier: string | null
     }
 
-/** What a standby knows when it has asked the others. Nothing in it changes while the rules look at it. */
+/** What a standby knows in the race for the free lock, once it has asked the other members. The facts are immutable. */
 export interface RaceFacts extends OwnFacts {
   /** Where this standby's WAL ends; `null`: that is not known for certain yet. */
   readonly position: WalPosition | null
@@ -74,9 +75,9 @@ export interface RaceFacts extends OwnFacts {
   readonly doubt?: string | null
   /** Since when another standby, which will not lead, has had more WAL than this one. */
   readonly aheadSeenAt?: Instant | null
-  /** When this member first left the lock to a better member, or to the candidate of a request. */
+  /** When this member first refrained from taking the lock, in favour of a better member or of the candidate of a request. */
   readonly gaveWayAt?: Instant | null
-  /** When this member first found the DCS older than the data. */
+  /** When this member first found that the DCS keys are older than the members' data, as after a restore of the DCS. */
   readonly outdatedSeenAt?: Instant | null
   /** The former leader, if fast failover has just fenced its server: it counts as stopped and is not asked. */
   readonly revokedLeader?: string | null
@@ -96,6 +97,7 @@ export interface RaceFacts extends OwnFacts {
   readonly primarySeen: { readonly name: string; readonly at: Instant } | null
 }
 
+/** The last leader's PostgreSQL, which may still take writes although its agent no longer holds the lock. */
 export interface UnattendedServer {
   readonly name: string
   /** Why it is likely that neither an agent nor a lease guard has stopped this server. */

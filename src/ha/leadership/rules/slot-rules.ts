@@ -1,6 +1,6 @@
 /**
  * A consumer of a logical replication slot misses changes if the new primary has no copy of that slot. So elections and switchovers prefer a member
- * that has the slots.
+ * that has the slots. In an election a member that lacks slots waits briefly (`headStart`), so that an equally current rival can take the lock first.
  */
 import {
   requiredSlots,

@@ -1,6 +1,7 @@
 /**
  * A primary can outlive its agent and its leader key, and a promotion beside it would make two writers. Such a server may be too busy to say what it
- * is, or refuse the login of the check. This file judges from the weaker signs whether it is alive.
+ * is, or refuse the login of the check. So a standby in an election also uses weaker signs to judge whether that server (the suspect) is alive: any
+ * reply to a new connection, and WAL that still arrives from it.
  *
  * Invariant: a server that has once shown that it is a primary counts as one until it answers that it is a standby, or refuses the connection.
  * Silence never clears it. How long the election then waits is up to the rules in race-rules.ts.
@@ -18,11 +19,11 @@ export interface Evidence {
   /** What the server itself has answered. */
   readonly role: RoleAfterPause
   /**
-   * The weaker signs do not count: it has reported its role, its agent says that it is stopped, or this is a standby cluster. A stopped server still
-   * replies while it waits for its archiver.
+   * The weaker signs are ignored, because the suspect has reported its role, its agent says that it is stopped, or this is a standby cluster. A
+   * stopped server still replies while it waits for its archiver.
    */
   readonly isCleared: boolean
-  /** It has replied to a new connection while this standby streams from it. */
+  /** The suspect has replied to a new connection while this standby streams from it. */
   readonly hasReplied: boolean
   /** This standby has received WAL since its last cycle. */
   readonly isReceiving: boolean
@@ -37,7 +38,7 @@ interface SignOfLife {
   readonly applies: (evidence: Evidence) => boolean
   /** The role that the sign shows, instead of the server's own answer. */
   readonly role?: RoleAfterPause
-  /** The sign restarts the time for which the server counts as silent. */
+  /** The sign counts as an answer, so the suspect's time of silence starts again from zero. */
   readonly isHeard: boolean
   readonly provesPrimary: boolean
 }
@@ -52,6 +53,7 @@ const SIGNS: readonly SignOfLife[] = [
   { applies: (e) => !e.isCleared && e.hasReplied, role: 'primary', isHeard: true, provesPrimary: true },
   // WAL that arrived before this election may predate the fencing by a lease guard. It proves a live primary only from the second cycle on.
   {
+    // `lease-may-run` is the weakest ground for suspicion: the suspect's lease guard has probably stopped it.
     applies: (e) => hasSentWal(e) && (e.wasSuspected || e.suspect.sign !== 'lease-may-run'),
     isHeard: true,
     provesPrimary: true,

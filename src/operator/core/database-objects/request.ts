@@ -1,4 +1,7 @@
-/** Reads what a Database asks for, and what a cluster allows. A Database is an entry of `spec.preparedDatabases` that is written elsewhere. */
+/**
+ * A `Database` is a Kubernetes object by which an application's namespace asks for a database in a cluster. It has the fields of an entry of
+ * `spec.preparedDatabases`. This file parses that request, and checks it against what the cluster's `spec.databaseObjects` allows.
+ */
 import type { JsonObject } from '../../../cluster/text/json.ts'
 import { shortForm } from '../../../cluster/text/values.ts'
 import { isReserved } from '../databases/infrastructure-roles.ts'

@@ -54,12 +54,12 @@ export function readPreparedDatabase(name: string, fields: FieldReader): Prepare
   return database
 }
 
-function entries(reader: FieldReader, key: string, otherwise: string): readonly (readonly [string, FieldReader])[] {
+function entries(reader: FieldReader, key: string, defaultName: string): readonly (readonly [string, FieldReader])[] {
   const names = Object.keys(reader.map(key) ?? {})
   const section = reader.part(key)
   for (const name of names)
     if (!NAME.test(name)) section.complain(name, 'is no name: expected lower-case letters, digits and "_"')
-  return (names.length === 0 ? [otherwise] : names).map((name) => [name, section.part(name)])
+  return (names.length === 0 ? [defaultName] : names).map((name) => [name, section.part(name)])
 }
 
 /** The database and each schema get an owner, a writer and a reader role, and optionally a user for each. */
@@ -67,17 +67,17 @@ export function preparedRoles({ name, hasUsers, schemas }: PreparedDatabase): re
   const withRoles = schemas.filter(({ hasRoles }) => hasRoles)
   const owned = withRoles.map((schema) => `${name}_${schema.name}_owner`)
   return [
-    ...family(
+    ...roleSet(
       name,
       hasUsers,
       schemas.map((schema) => schema.name),
       owned,
     ),
-    ...withRoles.flatMap((schema) => family(`${name}_${schema.name}`, schema.hasUsers, [schema.name], [])),
+    ...withRoles.flatMap((schema) => roleSet(`${name}_${schema.name}`, schema.hasUsers, [schema.name], [])),
   ]
 }
 
-function family(
+function roleSet(
   prefix: string,
   hasUsers: boolean,
   searchPath: readonly string[],

@@ -1,3 +1,4 @@
+/* Builds the Kubernetes objects for a cluster's scheduled logical backups (SQL dumps), compatible with those of Zalando's postgres-operator. */
 import type { JsonObject } from '../../../cluster/text/json.ts'
 import type { Manifest } from '../manifest/manifest.ts'
 import { withPodOptions } from '../manifest/pod-options.ts'
@@ -41,14 +42,14 @@ export function logicalBackupObjects(manifest: Manifest, settings: Settings): re
     securityContext: { ...containerSecurity(null), readOnlyRootFilesystem: false },
   }
   // The job's pods must not have the cluster's labels, because agents treat every pod with those labels as a member.
-  const own = { application: 'spilo-logical-backup', [settings.cluster_name_label]: name }
+  const jobLabels = { application: 'spilo-logical-backup', [settings.cluster_name_label]: name }
   const template = {
-    metadata: { labels: own, annotations: identity.podAnnotations },
+    metadata: { labels: jobLabels, annotations: identity.podAnnotations },
     spec: {
       serviceAccountName: accountOf(name, settings),
       restartPolicy: 'Never',
       securityContext: podSecurity(spec.pod),
-      ...affinity(manifest, { ...settings, enable_pod_antiaffinity: false }, own),
+      ...affinity(manifest, { ...settings, enable_pod_antiaffinity: false }, jobLabels),
       tolerations: spec.pod.tolerations,
       containers: [container],
       volumes: identity.volumes,

@@ -1,32 +1,34 @@
 /*
  * The image finds its backup repository by environment variables, such as `WAL_S3_BUCKET`. The operator needs them to restore a clone from another
  * cluster's backups, and to tell whether two clusters use the same repository.
+ *
+ * A "place" is the whole set of those variables, including credentials. Its "address" is the part that names the bucket or path.
  */
 
 export type Variables = Readonly<Record<string, string>>
 
 /** The image reads these variables to reach a repository (docs/image.md). */
-const OF_REPOSITORY =
+const REPOSITORY_VARIABLE =
   /^(SCOPE$|USE_WALG|BACKUP_TOOL$|WAL[EG]?_|AWS_|AZURE_|GCS_|SSH_|GOOGLE_APPLICATION_CREDENTIALS$|PGBACKREST_)/
-const NAMES_PLACE =
+const ADDRESS_VARIABLE =
   /^(WAL_\w+_BUCKET|WAL[EG]_\w+_PREFIX|PGBACKREST_REPO1_(PATH|HOST|S3_BUCKET|GCS_BUCKET|AZURE_CONTAINER))$/
-const NAMES_FILE = ['WALG_FILE_PREFIX', 'GOOGLE_APPLICATION_CREDENTIALS', 'WALG_S3_CA_CERT_FILE']
+const PATH_VARIABLES = ['WALG_FILE_PREFIX', 'GOOGLE_APPLICATION_CREDENTIALS', 'WALG_S3_CA_CERT_FILE']
 
 function only(variables: Variables, isKept: (name: string, value: string) => boolean): Variables {
   return Object.fromEntries(Object.entries(variables).filter(([name, value]) => isKept(name, value)))
 }
 
-/** A "place" is the set of variables that locate a cluster's backup repository, including its credentials. */
+/** Picks the variables that locate the backup repository or give access to it. */
 export function placeOf(variables: Variables): Variables {
-  return only(variables, (name) => OF_REPOSITORY.test(name))
+  return only(variables, (name) => REPOSITORY_VARIABLE.test(name))
 }
 
 export function namesPlace(variable: string): boolean {
-  return NAMES_PLACE.test(variable)
+  return ADDRESS_VARIABLE.test(variable)
 }
 
 export function hasAddress(place: Variables): boolean {
-  return Object.entries(place).some(([name, value]) => NAMES_PLACE.test(name) && value !== '')
+  return Object.entries(place).some(([name, value]) => ADDRESS_VARIABLE.test(name) && value !== '')
 }
 
 /**
@@ -44,7 +46,7 @@ export function whyOneArchive(place: Variables): string | null {
 
 /** Identifies a repository without its credentials, so that new keys do not make it another repository. */
 export function addressOf(place: Variables): string {
-  const named = only(place, (name) => NAMES_PLACE.test(name) || /SCOPE|ENDPOINT|USE_WALG|BACKUP_TOOL/.test(name))
+  const named = only(place, (name) => ADDRESS_VARIABLE.test(name) || /SCOPE|ENDPOINT|USE_WALG|BACKUP_TOOL/.test(name))
   return Object.entries(named)
     .map(([name, value]) => `${name}=${value}`)
     .sort()
@@ -52,12 +54,12 @@ export function addressOf(place: Variables): string {
 }
 
 export function withoutAddress(place: Variables): Variables {
-  return only(place, (name) => !NAMES_PLACE.test(name))
+  return only(place, (name) => !ADDRESS_VARIABLE.test(name))
 }
 
 /** Finds a file or folder that the repository needs and that lies in none of these mounts. */
 export function unmountedPath(place: Variables, mounts: readonly string[]): string | undefined {
-  return NAMES_FILE.flatMap((name) => place[name] || []).find(
+  return PATH_VARIABLES.flatMap((name) => place[name] || []).find(
     (path) => !mounts.some((mount) => `${path}/`.startsWith(mount.endsWith('/') ? mount : `${mount}/`)),
   )
 }

@@ -1,5 +1,5 @@
 /*
- * The directories that a start needs besides the data directory.
+ * Creates and checks the directories that a start of PostgreSQL needs besides the data directory: for sockets, statistics and the password file.
  *
  * Invariants:
  * - The verdict on a directory comes from its state after the attempt to create it, so a concurrent creation is no error.
