@@ -21,13 +21,13 @@ const SILENT = { debug: () => {}, info: () => {}, warning: () => {}, error: () =
 /** Runs `matriarch config explain FILE`, which prints each setting in force and where it comes from. Returns the exit code. */
 export async function explain(path: string | null): Promise<number> {
   const loaded = await loadConfiguration({ path, env: readEnvironment(process.env) })
-  if (loaded.kind === 'broken') return complain(loaded.problems)
+  if (loaded.kind === 'broken') return printErrors(loaded.problems)
   const { local } = loaded
-  const first = effectiveConfig({ local, dynamic: {}, previous: null, place: place() })
-  if (first.kind === 'broken') return complain(first.problems)
-  const minimumTiming = hasGuard(first.config) ? MINIMUM_GUARDED_TIMING : MINIMUM_TIMING
-  const found = await dynamicDocument(first.config)
-  const cached = await loadCache(first.config.postgresql.dataDir)
+  const localOnly = effectiveConfig({ local, dynamic: {}, previous: null, place: place() })
+  if (localOnly.kind === 'broken') return printErrors(localOnly.problems)
+  const minimumTiming = hasGuard(localOnly.config) ? MINIMUM_GUARDED_TIMING : MINIMUM_TIMING
+  const found = await dynamicDocument(localOnly.config)
+  const cached = await loadCache(localOnly.config.postgresql.dataDir)
   const effective = effectiveConfig({
     local,
     dynamic: found.document,
@@ -36,7 +36,7 @@ export async function explain(path: string | null): Promise<number> {
     place: place(),
     minimumTiming,
   })
-  if (effective.kind === 'broken') return complain(effective.problems)
+  if (effective.kind === 'broken') return printErrors(effective.problems)
   const { config } = effective
   const settings = explainSettings({ config, local, dynamic: config.dynamic, dynamicOrigin: found.origin })
   process.stdout.write(settings.map(printSetting).join(''))
@@ -92,7 +92,7 @@ async function storedDynamic(config: Config): Promise<JsonObject | string> {
   }
 }
 
-function complain(problems: readonly Problem[]): number {
+function printErrors(problems: readonly Problem[]): number {
   for (const problem of problems) process.stderr.write(`${printProblem(problem)}\n`)
   return 1
 }

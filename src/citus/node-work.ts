@@ -13,8 +13,9 @@ export interface WorkParts {
 }
 
 /**
- * Changes `pg_dist_node`, one task after the other, for as long as this member leads the coordinator. While a worker group changes its primary, the
- * transaction that updates its row stays open. Its lock makes the queries to that group wait instead of fail, until the new primary takes writes.
+ * Keeps Citus's node list, `pg_dist_node`, up to date, one task after the other, for as long as this member leads the coordinator. While a worker
+ * group changes its primary, the transaction that updates its row stays open. Its lock makes the queries to that group wait instead of fail, until
+ * the new primary takes writes.
  */
 export class NodeWork {
   readonly #parts: WorkParts
@@ -24,7 +25,7 @@ export class NodeWork {
   readonly #failures = new Map<number, string>()
   #queue: readonly Task[] = []
   /** The group whose queries wait for the open transaction; `null`: no transaction is open. */
-  #held: Held | null = null
+  #openTransaction: Held | null = null
   /** The cached rows of `pg_dist_node`. With `null` they have to be read again. */
   #rows: readonly NodeRow[] | null = null
   #isRunning = false
@@ -60,20 +61,21 @@ export class NodeWork {
 
   /** Queues a task that follows from the DCS, unless `pg_dist_node` is right already, as it usually is. */
   suggest(task: Task): void {
-    const isNeeded = !this.#rows || this.#held?.group === task.group || stepsOf(task, this.#rows, null).length > 0
+    const isNeeded =
+      !this.#rows || this.#openTransaction?.group === task.group || stepsOf(task, this.#rows, null).length > 0
     if (isNeeded || this.#failures.has(task.group)) this.#add(task)
   }
 
   /** @param groups the groups that have a leader */
   noteLed(groups: readonly number[]): void {
     for (const group of this.#failures.keys()) if (!groups.includes(group)) this.#reportOutcome(group, null)
-    if (!this.#held) return
-    this.#held = { ...this.#held, isLeaderless: !groups.includes(this.#held.group) }
+    if (!this.#openTransaction) return
+    this.#openTransaction = { ...this.#openTransaction, isLeaderless: !groups.includes(this.#openTransaction.group) }
     this.#wake()
   }
 
   #add(task: Task): void {
-    this.#queue = enqueue(this.#queue, task, this.#held, this.#parts.clock.now())
+    this.#queue = enqueue(this.#queue, task, this.#openTransaction, this.#parts.clock.now())
     this.#releaseCallers()
     this.#wake()
   }
@@ -98,7 +100,7 @@ export class NodeWork {
     this.#isRunning = true
     try {
       while (!this.signal.aborted) {
-        const step = nextStep(this.#queue, this.#held, clock.now())
+        const step = nextStep(this.#queue, this.#openTransaction, clock.now())
         if (step.kind === 'wait') {
           if (step.until === null) return
           await clock.sleep(step.until - clock.now(), this.#wakeUp.signal)
@@ -122,31 +124,32 @@ export class NodeWork {
     const { clock, log, table } = this.#parts
     const rows = this.#rows ?? (await table.read(this.signal))
     if (typeof rows === 'string') return rows
-    const steps = stepsOf(task, rows, this.#held)
+    const steps = stepsOf(task, rows, this.#openTransaction)
     const failure = steps.length === 0 ? null : await table.run(steps, task.cooldownMs, this.signal)
     if (failure !== null) {
       this.#forgetRowsAndTransaction()
       return failure
     }
-    const isKnown = steps.every((step) => typeof step === 'string' || step.kind === 'move')
-    this.#rows = isKnown ? moved(rows, steps) : null
-    if (task.type === 'after_promote') this.#held = null
-    else if (this.#held || steps.length > 0)
-      this.#held = { group: task.group, until: later(clock.now(), task.timeoutMs), isLeaderless: false }
+    // The cached rows can be updated after a move of a node. After any other change they are read again.
+    const areRowsPredictable = steps.every((step) => typeof step === 'string' || step.kind === 'move')
+    this.#rows = areRowsPredictable ? moved(rows, steps) : null
+    if (task.type === 'after_promote') this.#openTransaction = null
+    else if (this.#openTransaction || steps.length > 0)
+      this.#openTransaction = { group: task.group, until: later(clock.now(), task.timeoutMs), isLeaderless: false }
     if (steps.length > 0) log.info(`pg_dist_node: ${describe(task)}`)
     return null
   }
 
   async #giveUp(): Promise<void> {
     const { log, table } = this.#parts
-    log.warning(`Queries to group ${this.#held?.group} do not wait any longer: it has no new primary yet`)
+    log.warning(`Queries to group ${this.#openTransaction?.group} do not wait any longer: it has no new primary yet`)
     await table.run(['rollback'], 0, this.signal)
     this.#forgetRowsAndTransaction()
   }
 
   #forgetRowsAndTransaction(): void {
     this.#rows = null
-    this.#held = null
+    this.#openTransaction = null
   }
 
   #reportOutcome(group: number, failure: string | null): void {

@@ -1,3 +1,5 @@
+// Plans the rows of Citus's `pg_dist_node` for one group, so that the coordinator's queries follow that group's failovers. The rules are pure.
+
 import { isNoloadbalance } from '../cluster/keys/tags.ts'
 import { type ClusterView, leaderMember, lockOwner } from '../cluster/keys/view.ts'
 import { memberAddress } from '../cluster/reports/member-rows.ts'
@@ -42,30 +44,31 @@ export function nodeChanges(
   if (!target) return []
   const replicas = wanted.filter(({ role }) => role === 'secondary')
   const others = rows.filter((one) => one !== row)
-  const gone = others.filter((one) => one.role !== 'secondary' || !replicas.some((node) => isAt(one, node)))
+  const obsoleteRows = others.filter((one) => one.role !== 'secondary' || !replicas.some((node) => isAt(one, node)))
   const missing = replicas.filter((node) => !others.some((one) => one.role === 'secondary' && isAt(one, node)))
-  if (!row) return [...gone.filter((one) => isAt(one, target)).map(removal), { kind: 'add', group, node: target }]
-  const moves = isAt(row, target) ? [] : movePrimary(row, target, gone, missing)
-  while (gone.length > 0 && missing.length > 0) {
-    const [from, to] = [gone.shift(), missing.shift()]
+  if (!row)
+    return [...obsoleteRows.filter((one) => isAt(one, target)).map(removal), { kind: 'add', group, node: target }]
+  const moves = isAt(row, target) ? [] : movePrimary(row, target, obsoleteRows, missing)
+  while (obsoleteRows.length > 0 && missing.length > 0) {
+    const [from, to] = [obsoleteRows.shift(), missing.shift()]
     if (from && to) moves.push(move(from, to))
   }
   if (movesOnly || moves.length > 0) return moves
-  return [...gone.map(removal), ...missing.map((node): NodeChange => ({ kind: 'add', group, node }))]
+  return [...obsoleteRows.map(removal), ...missing.map((node): NodeChange => ({ kind: 'add', group, node }))]
 }
 
-/** @param gone rows that no longer stand for any member. This function removes the entries that it uses from `gone` and from `missing` */
-function movePrimary(row: NodeRow, target: Node, gone: NodeRow[], missing: Node[]): NodeChange[] {
-  const inTheWay = gone.findIndex((one) => isAt(one, target))
-  const [other] = inTheWay < 0 ? [] : gone.splice(inTheWay, 1)
+/** @param obsoleteRows rows that no longer stand for any member. This function removes the entries that it uses from `obsoleteRows` and from `missing` */
+function movePrimary(row: NodeRow, target: Node, obsoleteRows: NodeRow[], missing: Node[]): NodeChange[] {
+  const inTheWay = obsoleteRows.findIndex((one) => isAt(one, target))
+  const [other] = inTheWay < 0 ? [] : obsoleteRows.splice(inTheWay, 1)
   if (!other) return [move(row, target)]
   // The new primary still has a row as a replica (`other`). Usually that row and the primary's row swap addresses. `other` gets the former primary's
   // address even if that server is down, and is then removed once no query waits.
   const former = { ...row, host: row.host.endsWith(DEMOTED) ? row.host.slice(0, -DEMOTED.length) : row.host }
-  const back = missing.findIndex((node) => isAt(former, node))
-  const [place = former] = missing.length === 0 ? [] : missing.splice(Math.max(0, back), 1)
-  const aside = isAt(row, place) ? [move(row, { ...row, host: row.host + DEMOTED })] : []
-  return [...aside, move(other, place), move(row, target)]
+  const formerIndex = missing.findIndex((node) => isAt(former, node))
+  const [otherAddress = former] = missing.length === 0 ? [] : missing.splice(Math.max(0, formerIndex), 1)
+  const aside = isAt(row, otherAddress) ? [move(row, { ...row, host: row.host + DEMOTED })] : []
+  return [...aside, move(other, otherAddress), move(row, target)]
 }
 
 /** Returns the rows after the address changes among these steps. */

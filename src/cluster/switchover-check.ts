@@ -59,10 +59,7 @@ export function rawRequest(body: JsonObject): RawRequest {
   }
 }
 
-/**
- * Whether a request makes sense by itself, whatever the cluster looks like (spec rest-api.md 13.1 rows 1 to 7).
- * A failover that names a leader is a switchover from here on.
- */
+/** Whether a request makes sense by itself, whatever the cluster looks like. A failover that names a leader is a switchover from here on. */
 export function checkRequest(
   action: ManualAction,
   raw: RawRequest,
@@ -103,7 +100,7 @@ export function checkRequest(
 export type PossibilityCheck = { readonly kind: 'ask'; readonly members: readonly Member[] } | Refusal
 
 /**
- * Checks whether the DCS lists a member that could fulfil this request (spec rest-api.md 13.2 rows 1 to 5).
+ * Checks whether the DCS lists a member that could fulfil this request.
  * @returns the members to ask whether they can take over. One that can is enough. If none can, the caller refuses with `noGoodCandidates`.
  */
 export function checkPossibility(
@@ -113,10 +110,11 @@ export function checkPossibility(
 ): PossibilityCheck {
   const { action, leader, candidate, site } = request
   const owner = lockOwner(view)
-  const prioritySync = syncMode(settings) === 'on'
+  // In quorum mode any member may be asked. With `synchronous_mode: on`, only a synchronous standby (a voter in the `sync` key) may.
+  const needsSyncStandby = syncMode(settings) === 'on'
   if (leader !== null && leader !== owner) return refused(412, 'leader name does not match')
   if (candidate !== null) {
-    if (action === 'switchover' && prioritySync && !isVoter(view.sync, candidate))
+    if (action === 'switchover' && needsSyncStandby && !isVoter(view.sync, candidate))
       return refused(412, 'candidate name does not match with sync_standby')
     const member = memberNamed(view, candidate)
     return member ? { kind: 'ask', members: [member] } : refused(412, 'candidate does not exists')
@@ -124,7 +122,7 @@ export function checkPossibility(
   const unknown = unknownSite(view, request)
   if (unknown) return unknown
   const members = view.members.filter(({ data }) => site === undefined || data.site === site)
-  if (prioritySync) {
+  if (needsSyncStandby) {
     const standbys = members.filter((member) => isVoter(view.sync, member.name))
     return standbys.length > 0
       ? { kind: 'ask', members: standbys }
@@ -153,7 +151,7 @@ function refused(status: Refusal['status'], text: string): Refusal {
   return { kind: 'refused', status, text }
 }
 
-/** The outcome of a request so far, as the DCS shows it while the client waits (spec rest-api.md 13.3). */
+/** The outcome of a request so far, as the DCS shows it while the client waits. */
 export type RequestProgress =
   | { readonly kind: 'succeeded'; readonly text: string }
   | { readonly kind: 'failed'; readonly text: string }

@@ -12,7 +12,7 @@ import { checkedDynamicParameters, parametersMapping } from './enforced-paramete
 import type { Finding } from './sections/section.ts'
 import { dynamicFindings } from './validation/dynamic-findings.ts'
 
-/** The part of the dynamic document that becomes effective configuration (spec configuration.md 2.3). */
+/** The part of the dynamic configuration, the `config` key in the DCS, that takes effect on this member. */
 export interface DynamicConfiguration {
   /**
    * The document that the agent caches on disk, and writes back to a DCS that has lost it. It has the adjusted timings, and the last good value in

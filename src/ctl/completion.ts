@@ -1,3 +1,5 @@
+// Generates the shell completion scripts of `matriarchctl` for bash, zsh and fish from the declarations of its commands.
+
 export interface CompletedOption {
   readonly names: readonly string[]
   /** `null` for a flag. `[a|b]` means one of these words. */
@@ -57,11 +59,11 @@ function bashScript(program: string, commands: readonly CompletedCommand[]): str
   const cases = commands.map(({ name: command, options, words, takes }) => {
     const offered = [...options.flatMap(({ names }) => names), '--help', ...words].join(' ')
     const operands = [takes.cluster ? 'clusters' : '', takes.members ? 'members' : ''].join(',')
-    return `    ${command}) words="${offered}" valued=" ${valued(options).join(' ')} " operands=${operands} ;;`
+    return `    ${command}) words="${offered}" valued=" ${optionsWithValue(options).join(' ')} " operands=${operands} ;;`
   })
   const values = commands.flatMap(({ name: command, options }) =>
     options.flatMap(({ names, metavar }) => {
-      const chosen = wordsOf(metavar)
+      const chosen = choicesOf(metavar)
       return chosen.length === 0
         ? []
         : [`    ${names.map((one) => `"${command} ${one}"`).join('|')}) words="${chosen.join(' ')}" ;;`]
@@ -135,10 +137,10 @@ function fishScript(program: string, commands: readonly CompletedCommand[]): str
     return [
       `complete -c ${program} -n __fish_use_subcommand -f -a ${name} -d ${quoted(summary)}`,
       ...(words.length > 0 ? [`complete -c ${program} -n ${seen} -f -a ${quoted(words.join(' '))}`] : []),
-      `complete -c ${program} -n ${seen} -f -a ${quoted(`(${helper} ${operands.join(' ')} ${valued(options).join(' ')})`)}`,
+      `complete -c ${program} -n ${seen} -f -a ${quoted(`(${helper} ${operands.join(' ')} ${optionsWithValue(options).join(' ')})`)}`,
       ...options.map((option) => {
         const spelled = option.names.map((one) => (one.startsWith('--') ? `-l ${one.slice(2)}` : `-s ${one.slice(1)}`))
-        const value = valueOf(option, `(${helper} members members ${valued(options).join(' ')})`)
+        const value = valueOf(option, `(${helper} members members ${optionsWithValue(options).join(' ')})`)
         return `complete -c ${program} -n ${seen} ${spelled.join(' ')}${value === null ? '' : value === '' ? ' -r' : ` -x -a ${quoted(value)}`} -d ${quoted(option.help)}`
       }),
     ]
@@ -187,16 +189,16 @@ complete -c ${program} -n __fish_use_subcommand -l strict -d 'Exit with 3 when a
 `
 }
 
-function valued(options: readonly CompletedOption[]): readonly string[] {
+function optionsWithValue(options: readonly CompletedOption[]): readonly string[] {
   return options.flatMap(({ names, metavar }) => (metavar === null ? [] : names))
 }
 
 /** Returns what fish offers for the value of an option, or `null` for a flag. */
 function valueOf({ names, metavar }: CompletedOption, members: string): string | null {
   if (metavar === null) return null
-  return names.some((name) => MEMBER_OPTIONS.includes(name)) ? members : wordsOf(metavar).join(' ')
+  return names.some((name) => MEMBER_OPTIONS.includes(name)) ? members : choicesOf(metavar).join(' ')
 }
 
-function wordsOf(metavar: string | null): readonly string[] {
+function choicesOf(metavar: string | null): readonly string[] {
   return metavar !== null && /^\[.*\|.*\]$/.test(metavar) ? metavar.slice(1, -1).split('|') : []
 }

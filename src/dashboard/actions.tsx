@@ -1,3 +1,6 @@
+// The dashboard's buttons for actions such as a switchover, and the dialog that confirms one and sends its REST request. `access` is `guarded` if
+// the REST API has authentication, `open` if it has none, and `read-only` if the page offers no actions.
+
 import { type Action, clusterActions, memberActions } from '../diagnostics/status/advice/actions.ts'
 import type { ClusterState, MemberState } from '../diagnostics/status/state.ts'
 import { ask, signIn } from './ask.ts'
@@ -12,7 +15,7 @@ export function ClusterActions({ state }: { readonly state: ClusterState }) {
   return (
     <p class="actions">
       {clusterActions(state).map((action) => (
-        <Act key={action.name} action={action} />
+        <ActionButton key={action.name} action={action} />
       ))}
     </p>
   )
@@ -27,14 +30,14 @@ export function MemberActions(props: { readonly state: ClusterState; readonly me
       <summary aria-label={`Actions for ${member.name}`}>Actions</summary>
       <div>
         {actions.map((action) => (
-          <Act key={action.name} action={action} />
+          <ActionButton key={action.name} action={action} />
         ))}
       </div>
     </details>
   )
 }
 
-function Act({ action }: { readonly action: Action }) {
+function ActionButton({ action }: { readonly action: Action }) {
   return (
     <button type="button" onClick={() => change({ asked: { action, step: 'asked', answer: '' } })}>
       {action.label}
@@ -56,7 +59,7 @@ export function Dialog({ model: { asked, access } }: { readonly model: Model }) 
           In a terminal: <code>{action.command}</code>
         </p>
         {access === 'open' && <p>Actions need authentication: set restapi.authentication, or use the command.</p>}
-        {access === 'guarded' && !isOver && <Fields asked={asked} />}
+        {access === 'guarded' && !isOver && <ConfirmationFields asked={asked} />}
         <p role="alert">{step === 'running' ? 'In progress …' : answer}</p>
         <p class="actions">
           {access === 'guarded' && !isOver && (
@@ -73,7 +76,7 @@ export function Dialog({ model: { asked, access } }: { readonly model: Model }) 
   )
 }
 
-function Fields({ asked: { action, step } }: { readonly asked: Asked }) {
+function ConfirmationFields({ asked: { action, step } }: { readonly asked: Asked }) {
   return (
     <>
       {action.confirmation !== null && (
@@ -120,11 +123,11 @@ async function run(action: Action): Promise<void> {
   if (answer.status === 401)
     return change({ asked: { action, step: 'password', answer: 'Enter the user name and password of the REST API.' } })
   const step = answer.status < 300 ? 'done' : 'refused'
-  change({ asked: { action, step, answer: answer.text.startsWith('{') ? 'Done.' : plain(answer.text) } })
+  change({ asked: { action, step, answer: answer.text.startsWith('{') ? 'Done.' : errorMessageOf(answer.text) } })
 }
 
 /** Some refusals come as an HTML error page, from which this takes the message. */
-function plain(text: string): string {
+function errorMessageOf(text: string): string {
   const message = /Message: (.*)/.exec(text)?.[1]
   return (message ?? text).replaceAll(/<[^>]*>/g, '')
 }

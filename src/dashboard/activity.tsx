@@ -60,14 +60,14 @@ export function HostAndSessions({
             </form>
           )}
           <p role="alert">{activity.trouble}</p>
-          {activity.found && <Found activity={activity.found} isOpen={activity.isOpen} />}
+          {activity.found && <ActivityDetails activity={activity.found} isOpen={activity.isOpen} />}
         </>
       )}
     </details>
   )
 }
 
-function Found({
+function ActivityDetails({
   activity: { host, devices, sessions, processes, unreadable },
   isOpen,
 }: {
@@ -274,15 +274,15 @@ function submit(event: SubmitEvent): void {
 }
 
 /** Each call of `watch` increments this, which ends the polling that the previous call began. */
-let turn = 0
+let pollGeneration = 0
 
 /** Polls a member's activity while it is shown and the page is visible. */
 function watch(member: string): void {
   const begun = { member, found: null, isOpen: false, needsPassword: false, trouble: '' }
   change({ activity: begun })
-  turn += 1
-  const own = turn
-  const isShown = (): boolean => turn === own && current().activity !== null
+  pollGeneration += 1
+  const generation = pollGeneration
+  const isShown = (): boolean => pollGeneration === generation && current().activity !== null
   const step = async (): Promise<void> => {
     if (!isShown()) return
     if (!document.hidden) {
@@ -291,6 +291,7 @@ function watch(member: string): void {
       if (answer?.status === 401) return change({ activity: { ...begun, needsPassword: true } })
       const document = answer?.status === 200 ? parseJson(answer.text) : undefined
       const found = readActivity(document)
+      // `open`: the REST API has no authentication, so the member leaves out the query texts.
       const isOpen = (document as { readonly access?: unknown } | undefined)?.access === 'open'
       const trouble = found ? '' : answer === null ? `${member} does not answer.` : answer.text.slice(0, 200)
       change({ activity: { ...begun, found, isOpen, trouble } })

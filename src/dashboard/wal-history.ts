@@ -4,17 +4,18 @@ import { ask } from './ask.ts'
 import { DAY_MS } from './journals.ts'
 import { change, current } from './model.ts'
 
-const AGAIN_MS = 5_000
+const REFRESH_MS = 5_000
 const LIMIT_MS = 5_000
 /** Once the page has more samples of a member than this, it drops them and fetches that member's history anew, in which old samples are merged. */
 const SAMPLES_MAX = 3_000
 
 let readAt = Number.NEGATIVE_INFINITY
 
-/** Fetches the new samples of each member. Those of a member that stops answering are kept. */
+/** Fetches the new WAL samples of each member for the dashboard's charts. Those of a member that stops answering are kept. */
 export async function followWalHistory(): Promise<void> {
   const { state } = current()
-  if (!state || performance.now() - readAt < AGAIN_MS) return
+  if (!state || performance.now() - readAt < REFRESH_MS) return
+  // This keeps a second fetch from starting while one runs.
   readAt = Number.POSITIVE_INFINITY
   const histories = new Map(current().histories)
   const read = async (member: string): Promise<void> => {

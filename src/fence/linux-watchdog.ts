@@ -18,10 +18,10 @@ const OLD_NAME = { major: 10, minor: 130 }
 
 /** A watchdog of the Linux kernel (Documentation/watchdog/watchdog-api.rst). */
 export function linuxWatchdog(ioctl: Ioctl | null): OpenWatchdog {
-  return ioctl ? (path) => openWithCalls(path, ioctl) : openWithWrites
+  return ioctl ? (path) => openWithIoctl(path, ioctl) : openWithWrites
 }
 
-async function openWithCalls(path: string, ioctl: Ioctl): ReturnType<OpenWatchdog> {
+async function openWithIoctl(path: string, ioctl: Ioctl): ReturnType<OpenWatchdog> {
   const file = await WatchdogFile.open(path)
   try {
     const info = Buffer.alloc(INFO_BYTES)
@@ -57,16 +57,16 @@ async function openWithCalls(path: string, ioctl: Ioctl): ReturnType<OpenWatchdo
 async function openWithWrites(path: string): ReturnType<OpenWatchdog> {
   const folder = await sysfsFolder(path)
   const file = await WatchdogFile.open(path)
-  const shown = (name: string): Promise<string | null> =>
+  const readSysfs = (name: string): Promise<string | null> =>
     readFile(join(folder, name), 'latin1').then(
       (text) => text.trim(),
       () => null,
     )
   return {
-    description: `Linux watchdog ${path} (${(await shown('identity')) ?? 'by writes only'})`,
-    canBeDisabled: (await shown('nowayout')) !== '1',
+    description: `Linux watchdog ${path} (${(await readSysfs('identity')) ?? 'by writes only'})`,
+    canBeDisabled: (await readSysfs('nowayout')) !== '1',
     setTimeout: async () => {
-      const seconds = Number.parseInt((await shown('timeout')) ?? '', 10)
+      const seconds = Number.parseInt((await readSysfs('timeout')) ?? '', 10)
       if (!(seconds > 0)) throw new Error(`without koffi the timeout is neither settable nor shown in ${folder}`)
       return seconds
     },

@@ -17,7 +17,7 @@ import { archiveFacts } from './retention/archive-need.ts'
 import type { Ha } from './world.ts'
 
 /** No event announces that PostgreSQL has finished starting, so the loop polls at this interval. */
-const STARTING_LOOK_MS = 250
+const STARTING_POLL_MS = 250
 /** Followers run their cycle a moment after the leader, so that they read what it has just written. */
 const FOLLOWER_DELAY_MS = 500
 
@@ -60,13 +60,13 @@ export class Loop {
     this.nextRunAt = clock.now()
     try {
       while (!signal.aborted) {
-        await attempt(ha, hooks.beforeCycle)
+        await logErrors(ha, hooks.beforeCycle)
         this.#woken = false
         const result = await runCycle(ha, signal)
         log.info(result.text)
         if (result.exit !== undefined) return result.exit
         const published = ha.problems.list
-        await attempt(ha, () => hooks.afterCycle(result))
+        await logErrors(ha, () => hooks.afterCycle(result))
         this.#publishSoon(ha.problems.list !== published)
         this.#watchDisk(ha, signal)
         await this.#wait(ha, result, signal)
@@ -89,11 +89,12 @@ export class Loop {
   #watchDisk(ha: Sleeper & Pick<Ha, 'sql' | 'probes' | 'wake'>, signal: AbortSignal): void {
     if (this.#watchesDisk || quickStallLimitMs(ha) === null) return
     this.#watchesDisk = true
-    void attempt(ha, () => watchDisk(ha, signal)).then(() => {
+    void logErrors(ha, () => watchDisk(ha, signal)).then(() => {
       this.#watchesDisk = false
     })
   }
 
+  /** Sleeps until the next cycle is due: `loop_wait` after the last one was, or earlier for an alarm or a wake-up. */
   async #wait(
     ha: Sleeper & Pick<Ha, 'actions' | 'alarm' | 'postgres'>,
     result: CycleResult,
@@ -109,7 +110,7 @@ export class Loop {
       this.nextRunAt = now
       return
     }
-    const delayMs = followsQuietly(ha, result) ? FOLLOWER_DELAY_MS : 0
+    const delayMs = isIdleFollower(ha, result) ? FOLLOWER_DELAY_MS : 0
     const untilMs = this.#timeToNext(ha, now) + delayMs
     if (!this.#woken && !signal.aborted) await this.#sleep(ha, untilMs, signal)
     if (this.#woken || clock.now() < this.nextRunAt) this.nextRunAt = clock.now()
@@ -120,7 +121,7 @@ export class Loop {
     const { actions, postgres } = ha
     let untilMs = elapsedMs(now, this.nextRunAt)
     if (ha.alarm.at !== null) untilMs = Math.min(untilMs, Math.max(elapsedMs(now, ha.alarm.at), 0))
-    if (actions.running === null && isStarting(postgres.state)) untilMs = Math.min(untilMs, STARTING_LOOK_MS)
+    if (actions.running === null && isStarting(postgres.state)) untilMs = Math.min(untilMs, STARTING_POLL_MS)
     return untilMs
   }
 
@@ -149,7 +150,7 @@ export class Loop {
       case 'sync':
       case 'initialize':
       case 'members':
-        return this.#lookAtMembers(ha, signal)
+        return this.#wakeIfMembersChanged(ha, signal)
       case 'status':
         return
     }
@@ -159,7 +160,7 @@ export class Loop {
   #membersRead: 'none' | 'running' | 'again' = 'none'
 
   /** Only one read runs at a time, however many events arrive. One more read follows for the events that arrived meanwhile. */
-  async #lookAtMembers(ha: Pick<Ha, 'clock' | 'dcs'>, signal: AbortSignal): Promise<void> {
+  async #wakeIfMembersChanged(ha: Pick<Ha, 'clock' | 'dcs'>, signal: AbortSignal): Promise<void> {
     if (this.#membersRead !== 'none') {
       this.#membersRead = 'again'
       return
@@ -167,11 +168,11 @@ export class Loop {
     do {
       this.#membersRead = 'running'
       if (await this.#membersChanged(ha, signal)) this.wake()
-    } while (this.#mustLookAgain())
+    } while (this.#mustReadAgain())
     this.#membersRead = 'none'
   }
 
-  #mustLookAgain(): boolean {
+  #mustReadAgain(): boolean {
     return this.#membersRead === 'again'
   }
 
@@ -196,7 +197,7 @@ function cycleMs(ha: Pick<Ha, 'memory' | 'clock'>): number {
 }
 
 /** An error before or after a cycle must not end the agent. Without the next cycle a primary would lose its lease, and then its server. */
-async function attempt(ha: Pick<Ha, 'log'>, step: () => Promise<void>): Promise<void> {
+async function logErrors(ha: Pick<Ha, 'log'>, step: () => Promise<void>): Promise<void> {
   try {
     await step()
   } catch (error) {
@@ -204,7 +205,8 @@ async function attempt(ha: Pick<Ha, 'log'>, step: () => Promise<void>): Promise<
   }
 }
 
-function followsQuietly({ memory, name }: Pick<Ha, 'name' | 'memory'>, result: CycleResult): boolean {
+/** Whether another member holds the lock, and this cycle had nothing to do. */
+function isIdleFollower({ memory, name }: Pick<Ha, 'name' | 'memory'>, result: CycleResult): boolean {
   const { view } = memory.store
   return view !== null && isLocked(view) && lockOwner(view) !== name && isHeartbeat(result.rule)
 }

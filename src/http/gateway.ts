@@ -14,7 +14,7 @@ export interface Request {
   readonly body?: string
 }
 
-/** `doubtful`: an earlier attempt got no clear answer, and may have been carried out or may still be. */
+/** The result of a call. `doubtful`: an attempt got no clear answer, so the request may have been carried out by it, or may still be. */
 export type Answer =
   | {
       readonly kind: 'answer'
@@ -74,23 +74,23 @@ interface Deps {
   readonly movedOn?: () => void
 }
 
-const NOWHERE_TO_GO = { kind: 'failed', reason: 'no server is known', sent: false, stale: false } as const
+const NO_SERVER_FAILURE = { kind: 'failed', reason: 'no server is known', sent: false, stale: false } as const
 
 /** An `Access` without servers, which is used until their addresses are known. */
 export const NOWHERE: Access = {
-  http: { request: async () => NOWHERE_TO_GO, stream: async () => NOWHERE_TO_GO, close() {} },
+  http: { request: async () => NO_SERVER_FAILURE, stream: async () => NO_SERVER_FAILURE, close() {} },
   endpoints: [],
   headers: {},
   query: {},
 }
 
 /** `waitMs` comes from the server's Retry-After header. */
-type Lost = Extract<Answer, { readonly kind: 'unreachable' }> & { readonly waitMs: number }
-type Attempt = Extract<Answer, { readonly kind: 'answer' }> | Lost
+type FailedAttempt = Extract<Answer, { readonly kind: 'unreachable' }> & { readonly waitMs: number }
+type Attempt = Extract<Answer, { readonly kind: 'answer' }> | FailedAttempt
 
 /** The size limit of an answer. It is high, because one answer may hold all keys of a cluster, and any other keys beside them. */
 const LONGEST_ANSWER = 64 * 1024 * 1024
-const REPEAT_COMPLAINT_MS = 10_000
+const REPEAT_WARNING_MS = 10_000
 
 /** Sends requests to a DCS that speaks HTTP. Within one budget it tries the next server when one fails, and all again after a pause. */
 export class Gateway {
@@ -127,10 +127,11 @@ export class Gateway {
     for (;;) {
       reason = (await refresh?.(budget)) ?? reason
       const { endpoints } = this.access
-      const division = divide(timeLeftMs(clock, budget), endpoints.length, leastTryMs(timing().retryTimeoutMs))
+      // The remaining time is split among the servers, so that a silent one cannot use it all.
+      const attemptPlan = divide(timeLeftMs(clock, budget), endpoints.length, leastTryMs(timing().retryTimeoutMs))
       let waitMs = 0
-      for (let i = 0; i < (division?.endpoints ?? 0) && timeLeftMs(clock, budget) > 0; i += 1) {
-        const limits = { ...atMost(clock, budget, division?.perTryMs ?? 0), connectMs: division?.connectMs ?? 0 }
+      for (let i = 0; i < (attemptPlan?.endpoints ?? 0) && timeLeftMs(clock, budget) > 0; i += 1) {
+        const limits = { ...atMost(clock, budget, attemptPlan?.perTryMs ?? 0), connectMs: attemptPlan?.connectMs ?? 0 }
         const attempt = await this.#try(request, limits)
         if (attempt.kind === 'answer') {
           if (this.endpoint !== before) this.#deps.movedOn?.()
@@ -194,11 +195,11 @@ export class Gateway {
         return this.#logFailure(endpoint, response.reason, { doubtful, waitMs: 0 })
       }
       const { status, headers, body } = response
-      const says = meaning(response)
-      if (says === 'settled') return { kind: 'answer', status, headers, body, sentAt, doubtful }
+      const outcome = meaning(response)
+      if (outcome === 'settled') return { kind: 'answer', status, headers, body, sentAt, doubtful }
       const wait = headers['retry-after'] ?? ''
       return this.#logFailure(endpoint, `status ${status} ${body.slice(0, 200)}`.trim(), {
-        doubtful: doubtful || says === 'unclear',
+        doubtful: doubtful || outcome === 'unclear',
         waitMs: /^\d{1,6}$/.test(wait) ? Number(wait) * 1000 : 0,
       })
     }
@@ -215,12 +216,13 @@ export class Gateway {
   }
 
   /** A server that keeps failing is logged as a warning only now and then, and not for each attempt. */
-  #logFailure(endpoint: string, cause: string, more: Pick<Lost, 'doubtful' | 'waitMs'>): Lost {
+  #logFailure(endpoint: string, cause: string, more: Pick<FailedAttempt, 'doubtful' | 'waitMs'>): FailedAttempt {
     const { clock, log } = this.#deps
     const reason = `${endpoint}: ${cause}`
     const text = `Request to server ${endpoint} failed: ${cause}`
-    const isOld = this.#lastWarning?.text === text && elapsedMs(this.#lastWarning.at, clock.now()) < REPEAT_COMPLAINT_MS
-    if (isOld) log.debug(text)
+    const isRepeat =
+      this.#lastWarning?.text === text && elapsedMs(this.#lastWarning.at, clock.now()) < REPEAT_WARNING_MS
+    if (isRepeat) log.debug(text)
     else {
       this.#lastWarning = { text, at: clock.now() }
       log.warning(text)

@@ -1,3 +1,5 @@
+// Creates, reads and updates the Kubernetes Secrets of a cluster, which hold its passwords.
+
 import { randomInt } from 'node:crypto'
 import type { JsonObject } from '../cluster/text/json.ts'
 import { type Reference, troubleOf } from './api.ts'
@@ -18,7 +20,10 @@ export type SecretData = Readonly<Record<string, string>>
 const LETTERS = 'ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789'
 const LENGTH = 64
 
-/** Reads or creates the passwords of the agents' REST API, for the operator and for routers. */
+/**
+ * Reads or creates the passwords of the agents' REST API, for the operator and for routers. A Secret that has to be created again gets the
+ * passwords that are already in use (`applied`).
+ */
 export async function agentPassword(
   scope: Scope,
   applied: AppliedPasswords | null,

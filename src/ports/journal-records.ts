@@ -1,3 +1,5 @@
+// Reads the journal's files, in which each line is the JSON record of one HA cycle, or of several that were alike.
+
 import { isObject, type Json, parseJson } from '../cluster/text/json.ts'
 import type { CycleRecord, TimedEntry } from './journal.ts'
 

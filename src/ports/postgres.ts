@@ -58,9 +58,8 @@ export interface ServerLifecycle {
   /** Starts the server as a primary, and leaves the recovery configuration on disk untouched. */
   startAsPrimary(request: LaunchRequest, signal: AbortSignal): Promise<StartOutcome>
   /**
-   * Writes the recovery configuration for `upstream`, which may be `null`. Then it starts or restarts the server, or with `reload` only
-   * reloads it, and fires the callbacks of spec postgres.md 9.1. In a pause it fails for a standby that the DBA promotes: see
-   * `unlessPromoted`.
+   * Makes the server a standby of `upstream`, which may be `null`. It writes the recovery configuration, starts or restarts the server, or with
+   * `reload` only reloads it, and fires the user's callbacks. In a pause it fails for a standby that the DBA promotes: see `unlessPromoted`.
    */
   follow(request: FollowRequest, signal: AbortSignal): Promise<StartOutcome>
   stop(request: StopRequest, signal: AbortSignal): Promise<'stopped' | 'failed'>
@@ -147,7 +146,7 @@ export interface StopRequest {
 
 export type CallbackName = 'on_start' | 'on_stop' | 'on_restart' | 'on_reload' | 'on_role_change'
 
-/** The user's callback scripts, which run when the server starts, stops or changes its role (spec postgres.md 9). */
+/** The user's callback scripts, which run when the server starts, stops or changes its role. */
 export interface Callbacks {
   /** Whether any callback but `on_reload` has been fired since the agent started, even one that is not configured. */
   readonly attempted: boolean

@@ -43,7 +43,7 @@ export interface Context extends Pick<Surroundings, 'agent'> {
   readonly commands: Commands
   readonly connector: SqlConnector
   readonly passwordFile: PasswordFile
-  /** The marker of unfinished work for the configured data directory. */
+  /** The marker file that records unfinished work on the configured data directory, such as a copy or a rewind, so that a crash cannot hide it. */
   readonly note: () => WorkNote
   /** The umask that the agent was started with: for files outside the data directory. */
   readonly originalUmask: number

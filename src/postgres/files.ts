@@ -14,7 +14,7 @@ export { errorText, readText }
 /** Backups and pg_rewind do not copy this directory. A starting server deletes only the names in it that begin with `pgsql_tmp`. */
 export const TEMPORARY_DIRECTORY = 'base/pgsql_tmp'
 
-/** Permissions for what the agent creates; they follow the mode of the data directory (spec postgres.md 2.1). */
+/** Permissions for what the agent creates; they follow the mode of the data directory. */
 export interface FileModes {
   readonly file: number
   readonly directory: number
@@ -40,15 +40,18 @@ export async function fileModeFor(path: string, dataDir: string, originalUmask: 
 }
 
 export function isInside(path: string, directory: string): boolean {
-  const way = relative(directory, path)
-  return way !== '' && way !== '..' && !way.startsWith(`..${sep}`)
+  const relativePath = relative(directory, path)
+  return relativePath !== '' && relativePath !== '..' && !relativePath.startsWith(`..${sep}`)
 }
 
 /**
- * Replaces a file as a whole: a reader, or a machine that loses power, sees the old text or the new one. In a folder that
- * only the agent's user and root can change, symbolic links are followed, so a link stays a link; and a file that is a mount point of its
- * own (containers do that) is written in place, because no rename can replace it. Elsewhere, in `/tmp` for instance, another
- * user may have put a link or a file there to catch what is written: there no link is followed, and no file is written in place.
+ * Replaces a file atomically: a reader, or a machine that loses power, sees the old text or the new one.
+ *
+ * In a folder that only the agent's user and root can change, symbolic links are followed, so a link stays a link. A file there that no rename can
+ * replace, such as a mount point in a container, is overwritten in place.
+ *
+ * In any other folder, such as `/tmp`, another user may have planted a link or a file to catch what is written. There no link is followed, and no
+ * file is written in place.
  */
 export async function replaceFile(path: string, text: string | Uint8Array, mode: number): Promise<void> {
   const linked = await realpath(path).catch(() => path)
@@ -57,9 +60,9 @@ export async function replaceFile(path: string, text: string | Uint8Array, mode:
   try {
     await putFile(target, text, mode)
   } catch (error) {
-    const inTheWay =
+    const cannotRename =
       error instanceof ForeignFileError || ['EACCES', 'EPERM', 'EBUSY', 'EXDEV'].includes(errorCode(error))
-    if (!inTheWay || !isPrivate || !(await exists(target))) throw error
+    if (!cannotRename || !isPrivate || !(await exists(target))) throw error
     await onFile(target, overwrite(target, text, mode))
   }
 }
@@ -114,8 +117,8 @@ export function errorCode(error: unknown): string {
 }
 
 /**
- * Whether there is a database cluster (spec postgres.md 1.2). Hidden files and `lost+found` do not count: an empty file
- * system has them. A directory that cannot be read is neither empty nor present: a mount may be missing.
+ * Whether the directory holds a database cluster. Hidden files and `lost+found` do not count, because an empty file system has them. A directory
+ * that cannot be read is neither empty nor present: a mount may be missing.
  */
 export async function inspectDataDirectory(dataDir: string): Promise<DataDirectoryContent> {
   try {

@@ -1,3 +1,5 @@
+// Prints example configurations of PgBouncer, HAProxy and keepalived for the clusters in the router's own configuration.
+
 import { dirname } from 'node:path'
 import type { ClusterRoute, RouterConfig } from './configuration.ts'
 import type { Backend } from './members/backends.ts'
@@ -56,7 +58,7 @@ export function printHaproxy({ clusters }: RouterConfig, backends: Backends): st
     const port = 5000 + 10 * i
     const name = cluster.haproxy?.backend ?? cluster.scope
     const servers = (backends.get(cluster) ?? [])
-      .map((server) => `    server ${server.name} ${checked(server)}\n`)
+      .map((server) => `    server ${server.name} ${serverWithHealthCheck(server)}\n`)
       .join('')
     return `
 # ${cluster.scope}: the primary
@@ -89,7 +91,7 @@ defaults
 ${sections.join('')}`
 }
 
-function checked({ host, port, api }: Backend): string {
+function serverWithHealthCheck({ host, port, api }: Backend): string {
   const rest = new URL(api)
   const isTls = rest.protocol === 'https:'
   const tls = isTls ? ' check-ssl verify none' : ''

@@ -60,7 +60,7 @@ export async function takeStep(step: Step, means: Means): Promise<void> {
     case 'start agent':
       return startAgent(document, owner)
     case 'release':
-      return release(step.unit, owner)
+      return releaseFromUnit(step.unit, owner)
     case 'drop slot':
       return dropSlot(step.slot, facts)
   }
@@ -125,21 +125,22 @@ async function createRoles(document: JsonObject, connection: SqlConnection): Pro
   }
 }
 
-const MARK = '# For the agents of Matriarch:'
+const RULES_COMMENT = '# For the agents of Matriarch:'
 
+/** Puts the agents' rules at the top of pg_hba.conf. If the agent then cannot log in, the file is restored. */
 async function addAccessRules(
   { file, rules }: Extract<Step, { kind: 'let roles in' }>,
   document: JsonObject,
   means: Means,
 ): Promise<void> {
   const before = await readFile(file, 'utf8')
-  const own = new Set([MARK, ...rules])
+  const own = new Set([RULES_COMMENT, ...rules])
   const others = before.split('\n').filter((line) => !own.has(line.trim()))
   const mode = (await stat(file)).mode & 0o777
   const connection = connectionOf(means)
   const original = `${file}.before-matriarch`
   if (!(await lstat(original).catch(() => null))) await putFile(original, before, mode)
-  await replaceFile(file, [MARK, ...rules, ...others].join('\n'), mode)
+  await replaceFile(file, [RULES_COMMENT, ...rules, ...others].join('\n'), mode)
   await rowsOf(connection, 'SELECT pg_reload_conf()')
   const reason = await loginFailure(document, means)
   if (reason === null) return
@@ -176,6 +177,7 @@ async function loginFailure(document: JsonObject, { facts }: Means): Promise<str
   }
 }
 
+/** Stops the empty PostgreSQL on a host that joins a cluster, and moves its data directory aside to make room for a copy. */
 async function moveAside(
   { dataDir, unit }: Extract<Step, { kind: 'stop and move aside' }>,
   owner: ServerOwner,
@@ -223,11 +225,12 @@ function isSettledInRole(report: JsonObject): boolean {
 }
 
 /** Takes the server out of its systemd unit while it keeps running, so that only the agent starts and stops it. */
-async function release(unit: string, owner: ServerOwner): Promise<void> {
+async function releaseFromUnit(unit: string, owner: ServerOwner): Promise<void> {
   await disableAtBoot(unit, owner)
   await owner.asRoot(() => forget(unit))
 }
 
+/** Keeps the unit from starting PostgreSQL at boot. For a Debian cluster that is decided by its `start.conf`. */
 async function disableAtBoot(unit: string, owner: ServerOwner): Promise<void> {
   const path = startFileOf(unit)
   if (path === null) {

@@ -12,15 +12,16 @@ const REPORTED_MS = 240_000
 
 /** Reports backend crashes. PostgreSQL then ends all sessions and recovers by itself, often unnoticed between two cycles. */
 export class BackendCrashes {
-  #known = NO_CRASHES
+  #crashes = NO_CRASHES
   #last: { readonly at: Instant; readonly text: string } | null = null
 
   /** Returns the problem's text, or `null` if there was no recent crash. */
   note(ha: Pick<Ha, 'clock' | 'journal'>, seen: Observation | null): string | null {
     const { clock } = ha
-    if (seen?.activity?.checkpointerPid && seen.at !== this.#known.ranAt) {
-      this.#known = seenRunning(this.#known, seen)
-      if (this.#known.at.includes(seen.at)) {
+    // A new checkpointer under the same postmaster shows a crash. `seenRunning` then adds the time of this observation to `at`.
+    if (seen?.activity?.checkpointerPid && seen.at !== this.#crashes.ranAt) {
+      this.#crashes = seenRunning(this.#crashes, seen)
+      if (this.#crashes.at.includes(seen.at)) {
         saw(ha, 'backend crashed')
         const text = `a PostgreSQL process crashed or was killed before ${printUtcSeconds(clock.wallMs())}, which ended all sessions. Look for it in the PostgreSQL log: signal 9 usually means the OOM killer`
         this.#last = { at: seen.at, text }

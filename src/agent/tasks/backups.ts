@@ -59,8 +59,8 @@ export function backupScheduler({ ha, config, server, log, runTask }: Parts): Ba
       }
     },
     tool: (plan, scope) => backupTool(plan, plan.stanza ?? scope),
-    // Data that are a copy of another cluster must not write into that cluster's repository unchecked. `noteRefusal` records that it has
-    // refused them.
+    // Data that are a copy of another cluster must not write into that cluster's backup repository unchecked. The claimant is the identity with
+    // which these data claim the repository, and `noteRefusal` records that the repository has refused them.
     claimant: () => readClaimant(config().postgresql.dataDir, config().postgresql.parameters),
     noteRefusal: (isRefused) => noteRefusal(config().postgresql.dataDir, isRefused),
     reader: new ArchiveReader(),

@@ -44,7 +44,7 @@ export class TornRecords {
    * The PIDs of the WAL senders for whose standby `#waitsForPage` has already asked for a WAL switch. Each gets only one switch, because a standby
    * with paused replay would seem to need another for as long as it is paused.
    */
-  #served: readonly number[] = []
+  #switchedFor: readonly number[] = []
 
   /** Each call switches to a new WAL segment at most once. */
   async pass(
@@ -69,8 +69,8 @@ export class TornRecords {
    */
   #waitsForPage({ walSenders, primaryLsn }: Observation): Waiting | null {
     const withGap = walSenders.filter(({ mayLackFork }) => mayLackFork)
-    const sender = withGap.find(({ pid }) => !this.#served.includes(pid))
-    this.#served = withGap.map(({ pid }) => pid)
+    const sender = withGap.find(({ pid }) => !this.#switchedFor.includes(pid))
+    this.#switchedFor = withGap.map(({ pid }) => pid)
     return sender ? { name: sender.applicationName, position: lsn(primaryLsn + PAGE_MAX_BYTES) } : null
   }
 }

@@ -14,9 +14,10 @@ import { pollUntil, withBudget } from '../../ports/clock.ts'
 import { checkpointMark } from '../../upgrade/core/in-place/descent.ts'
 import { type InPlaceRecord, nextStep, withInPlaceRecord } from '../../upgrade/core/in-place/record.ts'
 
-/*
- * The steps of a major upgrade with pg_upgrade, which in-place.ts puts in order. The upgrade record, in the dynamic configuration, holds the
- * phase for all members. The way back is the replica that keeps its old data, so that the upgrade can be rolled back.
+/**
+ * The steps of a major upgrade with pg_upgrade, which in-place.ts puts in order. The upgrade record, in the dynamic configuration, holds the phase
+ * for all members: `returned` is a completed rollback. One replica, called the way back, keeps its old data, so that the upgrade can be rolled
+ * back.
  */
 
 const CATCH_UP_MS = 5000
@@ -29,14 +30,14 @@ export async function advance(c: Cycle, record: InPlaceRecord, changes: Partial<
   const { phase, reason = null } = changes
   // After the upgrade or its rollback no standby has the primary's data, so strict mode is suspended. The suspension ends when the `sync` key, which
   // the leader has emptied, names a standby again.
-  const isAlone = phase === 'upgraded' || phase === 'returned'
+  const hasNoStandby = phase === 'upgraded' || phase === 'returned'
   const isStrict = syncMode(c.settings) !== 'off' && c.settings.synchronousModeStrict
-  const dynamic = isAlone && isStrict ? { ...config.document, strict_mode_suspended: true } : config.document
+  const dynamic = hasNoStandby && isStrict ? { ...config.document, strict_mode_suspended: true } : config.document
   // `max_locks_per_transaction` is doubled only once the data are converted, so that an upgrade that is called off leaves no pending restart.
   const isDoubled =
     record.phase === 'converting' && phase === 'starting' && needsMoreLocks(record.old.major, record.new.major)
-  const sized = isDoubled ? withDoubledLocks(dynamic, 'default only') : dynamic
-  const document = withInPlaceRecord(sized, nextStep(record, changes))
+  const withLocks = isDoubled ? withDoubledLocks(dynamic, 'default only') : dynamic
+  const document = withInPlaceRecord(withLocks, nextStep(record, changes))
   if ((await inStore(c, (budget) => c.dcs.writeConfig(document, config.version, budget))).kind !== 'done') return false
   if (phase === 'upgraded' || phase === 'returned' || phase === 'called off')
     did(c, 'upgrade in place', { phase, from: record.old.major, to: record.new.major, because: reason })
@@ -106,7 +107,10 @@ export async function startPrimary(c: Cycle): Promise<void> {
   await c.lifecycle.startAsPrimary({ timeoutMs: null, ...permission }, c.signal)
 }
 
-/** The leader's keys outlive its host, so its server is asked before a replica deletes its data of the other version. */
+/**
+ * Whether the leader could not deliver a copy now. Its keys outlive its host, so its server is asked before a replica deletes its data of the other
+ * version.
+ */
 export async function isLeaderLost(c: Cycle): Promise<boolean> {
   const member = leaderMember(c.view)
   const options = { basebackupOnly: c.copies.areMadeWithoutSource(c.settings) }

@@ -64,10 +64,15 @@ const WAY_BACK_TAGS: Tags = { nostream: true, nofailover: true, noloadbalance: t
 
 /**
  * Does this member's duty in a major upgrade with pg_upgrade (an in-place upgrade). The upgrade record in the DCS has the phase, and `dutyOf`
- * derives the duty from it. The leader prepares an empty cluster of the new version, each replica promises not to take over, and the leader
- * converts its data and leads again. One replica can keep the old data for a rollback (the way back), and the others copy the leader anew.
- * Except for the preparation, the work runs as the long action, so meanwhile the cycle renews the lock and the member key, and neither starts
- * nor promotes the server.
+ * derives the duty from it:
+ * 1. The leader prepares an empty cluster of the new version (`prepare`).
+ * 2. Each replica confirms that it has the new binaries and will not take over (`promise`).
+ * 3. The leader stops its server and runs pg_upgrade (`convert`), and starts as the primary again (`lead`).
+ * 4. One replica can keep the old data for a rollback (the way back), and the others copy the leader anew.
+ *
+ * The duty `serve` means that there is nothing to do. A `Generation` is the old or the new version with its system identifier (`system`). Except
+ * for the preparation, the work runs as the long action, so meanwhile the cycle renews the lock and the member key, and neither starts nor promotes
+ * the server.
  */
 export class InPlaceUpgrade {
   readonly #parts: Parts
@@ -109,10 +114,10 @@ export class InPlaceUpgrade {
   /** Must be called before the agent first inspects its server. */
   async start(view: ClusterView): Promise<void> {
     this.#view = view
-    await this.#usePrograms(this.#recordOf(view))
+    await this.#selectBinaries(this.#recordOf(view))
   }
 
-  /** To be called between cycles. */
+  /** Begins this member's duty in the upgrade, if it has one now. Call it between cycles. */
   async notice(): Promise<void> {
     const { actions, memory } = this.#parts.ha
     this.#view = memory.store.view ?? this.#view
@@ -125,7 +130,7 @@ export class InPlaceUpgrade {
     if (kind === 'prepare' && record) return void this.#prepare(record)
     // A running copy or restart may finish as long as the upgrade can be called off, or has been. In any later phase it is cancelled.
     if (record && record.phase !== 'called off' && !canBeCalledOff(record)) await actions.cancel()
-    actions.begin(longAction('upgrade'), (signal) => this.#work(signal))
+    actions.begin(longAction('upgrade'), (signal) => this.#runDuties(signal))
   }
 
   /** Returns the reasons why this member could not store and run a copy of the upgraded partner site while it keeps its present data. */
@@ -170,7 +175,7 @@ export class InPlaceUpgrade {
       leaderRuns: leader?.state === 'running' && leader.role === 'primary',
       isPaused: memory.settings.paused,
       clusterSystem: view.initialize,
-      ownSystem: await this.#usePrograms(record),
+      ownSystem: await this.#selectBinaries(record),
       isPrepared: this.#prepared !== null && this.#prepared.system === record?.new.system,
       hasWorkFolder: new UpgradeFolder(this.#dataDir).isThere,
       isRejoining: rejoinedMembers(view.config?.document ?? {})?.includes(name) === false,
@@ -183,7 +188,7 @@ export class InPlaceUpgrade {
   }
 
   /** Chooses the binaries that fit the data, and returns the system identifier of those data. */
-  async #usePrograms(record: InPlaceRecord | null): Promise<string | null> {
+  async #selectBinaries(record: InPlaceRecord | null): Promise<string | null> {
     const own = record && (await peekSystemIdentifier(this.#dataDir))
     const fitting =
       record &&
@@ -192,7 +197,8 @@ export class InPlaceUpgrade {
     return own
   }
 
-  async #work(signal: AbortSignal): Promise<void> {
+  /** The long action: reads the DCS and does the duty that follows from it, again and again, until none is left for it. */
+  async #runDuties(signal: AbortSignal): Promise<void> {
     const { ha, log } = this.#parts
     let last: Duty['kind'] | null = null
     while (!signal.aborted) {
@@ -202,7 +208,7 @@ export class InPlaceUpgrade {
       const isNew = duty.kind !== last
       last = duty.kind
       if (isNew) log.info(`Upgrade in place: ${duty.kind}`)
-      const problem = c && (await this.#do(c, duty).then(() => null, errorText))
+      const problem = c && (await this.#runDuty(c, duty).then(() => null, errorText))
       if (ha.problems.report('upgrade_stuck', problem && `the in-place upgrade is blocked: ${problem}`))
         log.error(`Upgrade in place: ${problem}`)
       const isSame = !isNew && ha.memory.store.view?.config?.version === c?.view.config?.version
@@ -210,9 +216,9 @@ export class InPlaceUpgrade {
     }
   }
 
-  async #do(c: Cycle, duty: Duty): Promise<unknown> {
+  async #runDuty(c: Cycle, duty: Duty): Promise<unknown> {
     const record = this.#recordOf(c.view)
-    if (duty.kind === 'settle files') return this.#settleFiles(c, record)
+    if (duty.kind === 'settle files') return this.#cleanUpWorkDirectory(c, record)
     if (!record) return
     switch (duty.kind) {
       case 'serve':
@@ -222,7 +228,7 @@ export class InPlaceUpgrade {
       case 'abort':
         return advance(c, record, { phase: 'called off', reason: duty.reason })
       case 'promise':
-        return this.#attempt(record, c.signal, async () => {
+        return this.#runPhase(record, c.signal, async () => {
           await this.#checkInstallation(record.new, c.signal)
           return ({ ready }) => ({ ready: [...new Set([...ready, c.name])] })
         })
@@ -249,7 +255,7 @@ export class InPlaceUpgrade {
    * Does the work of an upgrade phase, and writes its result into the upgrade record if the phase has not changed meanwhile. Work that fails
    * calls the upgrade off.
    */
-  async #attempt(
+  async #runPhase(
     begun: InPlaceRecord,
     signal: AbortSignal,
     work: () => Promise<(now: InPlaceRecord) => Partial<InPlaceRecord>>,
@@ -278,7 +284,7 @@ export class InPlaceUpgrade {
   async #prepare(record: InPlaceRecord): Promise<void> {
     const { ha, server, log, signal } = this.#parts
     this.#isPreparing = true
-    await this.#attempt(record, signal, async () => {
+    await this.#runPhase(record, signal, async () => {
       if ((await peekSystemIdentifier(this.#dataDir)) !== record.old.system)
         throw new Error('it has other data than the record names')
       const old = await this.#programs.find(record.old, signal)
@@ -315,7 +321,7 @@ export class InPlaceUpgrade {
       .filter((name) => ![c.name, ...record.ready].includes(name))
     if (!prepared || (unconfirmed.length > 0 && elapsedMs(prepared.at, c.clock.now()) < PROMISE_LIMIT_MS)) return
     this.#prepared = null
-    await this.#attempt(record, c.signal, async () => {
+    await this.#runPhase(record, c.signal, async () => {
       if (unconfirmed.length > 0) throw new Error(`these members are busy or do not answer: ${unconfirmed.join(', ')}`)
       if (c.postgres.role !== 'primary' || !c.postgres.isAlive()) throw new Error('its primary does not run')
       await checkSlots(this.#parts.server)
@@ -351,16 +357,16 @@ export class InPlaceUpgrade {
    * Clears up the upgrade's work directory, so that the data directory has the data of the version in force. If the upgrade was called off,
    * the primary that was stopped for it starts again.
    */
-  async #settleFiles(c: Cycle, record: InPlaceRecord | null): Promise<void> {
-    const isDecided = record !== null && record.phase !== 'called off' && !canBeCalledOff(record)
-    await new UpgradeFolder(this.#dataDir).settle(isDecided ? record.new.system : null, c.clock, c.signal)
+  async #cleanUpWorkDirectory(c: Cycle, record: InPlaceRecord | null): Promise<void> {
+    const isIrreversible = record !== null && record.phase !== 'called off' && !canBeCalledOff(record)
+    await new UpgradeFolder(this.#dataDir).settle(isIrreversible ? record.new.system : null, c.clock, c.signal)
     if (c.postgres.isAlive()) return
-    await this.#usePrograms(record)
+    await this.#selectBinaries(record)
     await learnData(c)
     c.postgres.becomes('demoted')
-    const goesOn = this.#hasStopped && !isDecided
+    const restartsOldPrimary = this.#hasStopped && !isIrreversible
     this.#hasStopped = false
-    if (goesOn) await startPrimary(c)
+    if (restartsOldPrimary) await startPrimary(c)
   }
 
   /** Takes the lock after the conversion or in a rollback, and resets the DCS keys that describe the other version. */

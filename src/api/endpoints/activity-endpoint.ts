@@ -12,16 +12,16 @@ const LIMIT_MS = 3_000
  */
 export const activity: ReadingHandler = async (request, call) => {
   const member = request.query.get('member')
-  if (member !== undefined && member !== call.status.name) return ofAnother(call, member)
+  if (member !== undefined && member !== call.status.name) return forwardToMember(call, member)
   const found = await call.control.insight.activity()
-  const isKnown = call.access === 'guarded'
-  const shown = (session: Session): Session => (isKnown ? session : { ...session, query: null })
-  const sessions = found.sessions && { ...found.sessions, sessions: found.sessions.sessions.map(shown) }
+  const isAuthenticated = call.access === 'guarded'
+  const redacted = (session: Session): Session => (isAuthenticated ? session : { ...session, query: null })
+  const sessions = found.sessions && { ...found.sessions, sessions: found.sessions.sessions.map(redacted) }
   return jsonText(200, JSON.stringify({ ...found, sessions, member: call.status.name, access: call.access }))
 }
 
 /** Forwards the request. A member without authentication must not fetch for its clients what another member shows only with credentials. */
-async function ofAnother(call: ReadingCall, member: string): Promise<ApiResponse> {
+async function forwardToMember(call: ReadingCall, member: string): Promise<ApiResponse> {
   const request = { method: 'GET', endpoint: 'activity' } as const
   if (call.access === 'guarded') return passedOn(call, member, { ...request, needsCredentials: true }, LIMIT_MS)
   const answer = await passedOn(call, member, request, LIMIT_MS)

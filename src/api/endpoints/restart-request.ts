@@ -22,17 +22,18 @@ export interface RestartRefusal {
   readonly text: string
 }
 
-type Filter =
+/** One field of the body: what it adds to the request, and in `shown` the value that the member key publishes for it. */
+type ParsedField =
   | { readonly kind: 'read'; readonly request: RestartRequest; readonly shown: Json; readonly schedule?: string }
   | RestartRefusal
 
-/** Reads the body of `POST /restart`. Keys are checked in their order, and the first invalid one gives the answer (spec rest-api.md 11.1). */
+/** Reads the body of `POST /restart`. Keys are checked in their order, and the first invalid one gives the answer. */
 export function checkRestart(body: JsonObject, nowWallMs: number): RestartCheck {
   let request: RestartRequest = {}
   let schedule: string | null = null
   const raw: [string, Json][] = []
   for (const [key, value] of Object.entries(body)) {
-    const filter = readFilter(key, value, nowWallMs)
+    const filter = parseField(key, value, nowWallMs)
     if (filter.kind === 'refused') return filter
     request = { ...request, ...filter.request }
     schedule = filter.schedule ?? schedule
@@ -41,7 +42,7 @@ export function checkRestart(body: JsonObject, nowWallMs: number): RestartCheck 
   return { kind: 'valid', request, schedule, raw: Object.fromEntries(raw) }
 }
 
-function readFilter(key: string, value: Json, nowWallMs: number): Filter {
+function parseField(key: string, value: Json, nowWallMs: number): ParsedField {
   switch (key) {
     case 'schedule': {
       const due = checkSchedule(value, 'restart', nowWallMs)
@@ -66,8 +67,7 @@ function readFilter(key: string, value: Json, nowWallMs: number): Filter {
         : refused('Timeout should be a positive number of seconds')
     }
     case 'restart_pending':
-      // The key's presence limits the restart to a server with a pending restart. Only a value that parses as false lifts that condition (spec
-      // rest-api.md 21.3).
+      // The key's presence limits the restart to a server with a pending restart. Only a value that parses as false lifts that condition.
       return { kind: 'read', request: parseBool(value) === false ? {} : { restartPending: true }, shown: value }
     default:
       return refused(`Unknown filter for the scheduled restart: ${key}`)

@@ -1,3 +1,6 @@
+// The REST endpoints for `matriarch router`, which sends clients to the primary. A router long-polls each member's routing state. Before a planned
+// stop of the primary (a handover), it pauses its pooler's clients and confirms that here.
+
 import {
   isRouterName,
   parseArrival,

@@ -1,3 +1,5 @@
+// Writes and reads the pgBackRest configuration file that holds the repository settings (the `Storage`) of `matriarchctl backups --setup`.
+
 import { createHash } from 'node:crypto'
 import { existsSync } from 'node:fs'
 import { readFile, rm } from 'node:fs/promises'

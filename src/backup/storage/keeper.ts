@@ -22,10 +22,13 @@ import type { BackupSource } from '../tools/port.ts'
 import { fileObstacle, installedStorage, storageId, writeStorage } from './file.ts'
 import { findMarks, leaveMark, removeMark, type Trial, tryRepository } from './trial.ts'
 
-/*
- * Invariant: pgBackRest's file gets only the storage settings whose hash is `backup.storage_id` in the DCS. So a setup takes effect only when
- * that ID is written, and a refused or killed setup has changed no file. A member gets the settings themselves from its existing file, from the
- * check that `backups --setup` has just made on it, or from another member.
+/**
+ * `matriarchctl backups --setup` must put the same repository settings, with their secrets, on every member, but the DCS must not hold secrets. So
+ * the DCS has only their hash (`backup.storage_id`), and members pass the settings to each other over the REST API.
+ *
+ * Invariant: pgBackRest's file gets only the storage settings that have that hash. So a setup takes effect only when that ID is written, and a
+ * refused or killed setup has changed no file. A member gets the settings themselves from its existing file, from the check that `backups --setup`
+ * has just made on it, or from another member.
  */
 
 export interface StorageFacts {
@@ -54,7 +57,7 @@ export interface StorageParts {
 }
 
 const ASK_LIMIT_MS = 10_000
-const EXPOSED = 'secrets are handed over only where restapi has authentication and TLS'
+const INSECURE_API_REFUSAL = 'secrets are handed over only where restapi has authentication and TLS'
 
 /** Maintains pgBackRest's configuration file on this member, for a cluster that `matriarchctl backups --setup` has configured. */
 export class StorageKeeper implements BackupStorageApi {
@@ -72,7 +75,7 @@ export class StorageKeeper implements BackupStorageApi {
     this.#parts = parts
   }
 
-  /** Whether the tool can be run as this plan says. */
+  /** Whether this member's pgBackRest configuration is the one that `plan` needs, or the agent does not manage that file. */
   serves(plan: BackupPlan | null): boolean {
     return managedFile(plan) === null || plan?.storageId === this.#installedId
   }
@@ -95,15 +98,15 @@ export class StorageKeeper implements BackupStorageApi {
     if (file === null || plan?.storageId === undefined) return null
     const stanza = plan.stanza ?? scope
     const known = [await installedStorage(file), this.#installed, this.#offered]
-    const own = known.find((one) => one && storageId(one) === plan.storageId)
-    const storage = own ?? (await this.#fetch(plan.storageId, facts))
+    const local = known.find((one) => one && storageId(one) === plan.storageId)
+    const storage = local ?? (await this.#fetch(plan.storageId, facts))
     if (typeof storage === 'string') return storage
     // Storage settings from another member are tested before they are written. `backups --setup` has not checked this host, and a directory that
     // is not mounted here would become a second repository.
     const trial = { storage, file, stanza, source, systemIdentifier }
-    const obstacle = own
+    const obstacle = local
       ? await fileObstacle(file, source.dataDir)
-      : await this.#inTurn(() => tryRepository(trial, 'required', this.#end.signal))
+      : await this.#serialized(() => tryRepository(trial, 'required', this.#end.signal))
     if (obstacle !== null) return obstacle
     if (await writeStorage(file, storage, { stanza, dataDir: source.dataDir, retention: plan.retention }))
       this.#parts.log.info(`Wrote ${file}, for the backups in ${locationOf(storage)}`)
@@ -128,7 +131,7 @@ export class StorageKeeper implements BackupStorageApi {
     return `no other member hands over the repository's settings${refusals.length > 0 ? ` (${refusals.join('; ')})` : ''}`
   }
 
-  #inTurn<T>(work: () => Promise<T>): Promise<T> {
+  #serialized<T>(work: () => Promise<T>): Promise<T> {
     const done = this.#trials.then(work)
     this.#trials = done.catch(() => undefined)
     return done
@@ -150,10 +153,10 @@ export class StorageKeeper implements BackupStorageApi {
   share(id: string, isGuarded: boolean): JsonObject | string {
     const storage = this.#installed
     if (!storage || id !== this.#installedId) return 'this member does not have that storage'
-    return this.#isExposed(storage, isGuarded) ? EXPOSED : storage
+    return this.#wouldExposeSecrets(storage, isGuarded) ? INSECURE_API_REFUSAL : storage
   }
 
-  #isExposed(storage: Storage, isGuarded: boolean): boolean {
+  #wouldExposeSecrets(storage: Storage, isGuarded: boolean): boolean {
     return secretsOf(storage).length > 0 && !(isGuarded && this.#parts.facts().isPrivate)
   }
 
@@ -169,7 +172,7 @@ export class StorageKeeper implements BackupStorageApi {
     const { scope, plan, source, systemIdentifier, timeline } = this.#parts.facts()
     const storage = parseStorage(request['storage'])
     if (typeof storage === 'string') return storage
-    if (this.#isExposed(storage, isGuarded)) return EXPOSED
+    if (this.#wouldExposeSecrets(storage, isGuarded)) return INSECURE_API_REFUSAL
     const [folder, stanza] = [textForm(request['config_dir']), plan?.stanza ?? scope]
     if (!isPlainPath(folder)) return `config_dir ${inOneLine(folder, 100)}: expected an absolute path without spaces`
     if (!isStanza(stanza))
@@ -178,7 +181,7 @@ export class StorageKeeper implements BackupStorageApi {
     const isInUse = managedFile(plan) !== null && this.#installed && locationOf(this.#installed) === locationOf(storage)
     const file = configFileIn(folder, stanza)
     const trial = { storage, file, stanza, source, systemIdentifier, timeline: isInUse ? undefined : timeline }
-    const refusal = await this.#inTurn(() => this.#step(request, trial, signal)).catch(errorText)
+    const refusal = await this.#serialized(() => this.#step(request, trial, signal)).catch(errorText)
     // If the request has the installed settings, their salt is returned. That is safe, because the caller has shown that it knows every secret. With
     // the same salt, a repeated `backups --setup` computes the same storage ID, and so does not cancel a running backup.
     const salt = this.#installed?.salt ?? ''

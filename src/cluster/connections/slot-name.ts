@@ -1,6 +1,6 @@
 /**
- * The replication slot of a member: PostgreSQL allows lower-case letters, digits and underscores, 63 bytes.
- * `-` and `.` become `_`; any other character becomes `u` and its decimal code point (spec postgres.md 7.1).
+ * The name of a member's replication slot. PostgreSQL allows only lower-case letters, digits and underscores, and 63 bytes. So `-` and `.` become
+ * `_`, and any other character becomes `u` and its decimal code point.
  */
 export function slotName(memberName: string): string {
   let name = ''

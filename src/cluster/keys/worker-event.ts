@@ -5,7 +5,10 @@ export type WorkerEventType = 'before_demote' | 'before_promote' | 'after_promot
 
 const TYPES: readonly string[] = ['before_demote', 'before_promote', 'after_promote'] satisfies WorkerEventType[]
 
-/** What the leader of a worker group tells the leader of the coordinator: `POST /citus` (spec rest-api.md 16). */
+/**
+ * What the leader of a worker group tells the leader of the coordinator in `POST /citus`, so that queries to the group wait while its primary
+ * changes.
+ */
 export interface WorkerEvent {
   readonly type: WorkerEventType
   readonly group: number

@@ -29,7 +29,7 @@ export interface StandbyCluster {
   readonly recoveryMinApplyDelay: string | null
 }
 
-/** The cluster-wide settings that decisions use (spec configuration.md 5.2), validated, in milliseconds and bytes. */
+/** The cluster-wide settings that decisions use, validated, in milliseconds and bytes. setting-table.ts describes each under its key. */
 export interface ClusterSettings {
   readonly ttlMs: number
   readonly loopWaitMs: number
@@ -47,7 +47,7 @@ export interface ClusterSettings {
   readonly primaryStallTimeoutMs: number
   /** `primary_stall_timeout` if it is below 20 s, and otherwise `null`. So short a timeout applies only to a hung disk: other stalls get 20 s. */
   readonly quickStallTimeoutMs: number | null
-  /** The most that a stalled primary gets if its Raft log fails too; 0: as much as any other. */
+  /** The upper limit of the stall timeout for a primary whose Raft log fails too; 0: there is no separate limit. */
   readonly raftStallTimeoutMs: number
   /** Whether failovers after a stall have a rate limit. They have none if the stall timeout comes from an explicit `primary_start_timeout`. */
   readonly limitsStallFailovers: boolean
@@ -65,6 +65,7 @@ export interface ClusterSettings {
   readonly recoveredTimeline: number
   /** Whether `status` expects the cluster to survive the loss of a host. With `null`, that depends on how many hosts the cluster has had. */
   readonly expectsRedundancy: boolean | null
+  /** The hosts that `matriarchctl member` has added, and that may not have joined yet. */
   readonly joiningHosts: readonly string[]
   /** These members were removed on purpose. A name has no effect while its member has a key. */
   readonly removedMembers: readonly string[]
@@ -75,7 +76,7 @@ export interface ClusterSettings {
   readonly rebuildsReplicas: boolean
   /** False while the cluster is paused, and in a standby cluster, whose leader cannot list its buffers. */
   readonly warmsStandbys: boolean
-  /** The length of the peer lease; `null`: fast failover is off. */
+  /** The length of the peer lease, by which the standbys can end a lost primary's lock early; `null`: fast failover is off. */
   readonly peerLeaseMs: number | null
   /** How long the lease guard may renew the peer lease without the agents. */
   readonly agentGraceMs: number
@@ -83,10 +84,12 @@ export interface ClusterSettings {
   readonly failsOverOnCrash: boolean
   readonly maxTimelinesHistory: number
   readonly memberSlotsTtlMs: number
+  /** On a nearly full WAL disk, the slot of a member may be given up. */
   readonly givesUpMemberSlots: boolean
   /** `null`: the minimum is derived from the size of the disk. */
   readonly minFreeWalBytes: number | null
   readonly standbyCluster: StandbyCluster | null
+  /** The state of a planned exchange of roles with a standby cluster (`swap-clusters`); `null`: none is under way. */
   readonly clusterSwap: ClusterSwap | null
   readonly useSlots: boolean
   /** Permanent slots, name to attributes, as written. */
@@ -129,8 +132,7 @@ export const MINIMUM_GUARDED_TIMING: Timing = { ttl: 5, loopWait: 1, retryTimeou
 export const TIMING_KEYS = { ttl: 'ttl', loop_wait: 'loopWait', retry_timeout: 'retryTimeout' } as const
 
 /**
- * The three timings in seconds, adjusted to the rule loop_wait + 2 * retry_timeout <= ttl, with the warnings that
- * explain each change (spec configuration.md 5.3).
+ * The three timings in seconds, adjusted to the rule loop_wait + 2 * retry_timeout <= ttl, with the warnings that explain each change.
  * @param lastGood replaces a value in the document that is not a whole number
  */
 export function adjustedTiming(
@@ -189,9 +191,9 @@ export function clusterSettings(
     restoreCommandTimeoutMs: read('restore_command_timeout') * 1000,
     maximumLagOnSyncnode: read('maximum_lag_on_syncnode'),
     checkTimeline: read('check_timeline'),
-    primaryStartTimeoutMs: SETTINGS.primary_start_timeout.read(renamed(document, 'start_timeout')) * 1000,
+    primaryStartTimeoutMs: SETTINGS.primary_start_timeout.read(primaryOrMasterKey(document, 'start_timeout')) * 1000,
     ...stallSettings(document, timing),
-    primaryStopTimeoutMs: SETTINGS.primary_stop_timeout.read(renamed(document, 'stop_timeout')) * 1000,
+    primaryStopTimeoutMs: SETTINGS.primary_stop_timeout.read(primaryOrMasterKey(document, 'stop_timeout')) * 1000,
     primaryRaceBackoffMs: read('primary_race_backoff') * 1000,
     synchronousMode: read('synchronous_mode'),
     synchronousModeStrict: read('synchronous_mode_strict') && !read('strict_mode_suspended'),
@@ -257,12 +259,12 @@ export function peerLeaseMs(document: JsonObject): number | null {
 }
 
 /** Reads `primary_<name>`. Its older spelling `master_<name>` is used only if `primary_<name>` is absent. */
-function renamed(document: JsonObject, name: 'start_timeout' | 'stop_timeout'): Json | undefined {
+function primaryOrMasterKey(document: JsonObject, name: 'start_timeout' | 'stop_timeout'): Json | undefined {
   return document[`primary_${name}` in document ? `primary_${name}` : `master_${name}`]
 }
 
 function explicitStartTimeout(document: JsonObject): number | undefined {
-  return SETTINGS.primary_start_timeout.parse(renamed(document, 'start_timeout'))
+  return SETTINGS.primary_start_timeout.parse(primaryOrMasterKey(document, 'start_timeout'))
 }
 
 function stallSettings(
@@ -331,6 +333,7 @@ export function requiresStandby(settings: ClusterSettings): boolean {
   return syncMode(settings) !== 'off' && minimumSync(settings) > 0 && !settings.paused
 }
 
+/** How many synchronous standbys the primary should have. */
 export function wantedSync(settings: ClusterSettings): number {
   return Math.max(settings.synchronousNodeCount, minimumSync(settings))
 }

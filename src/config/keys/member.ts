@@ -8,7 +8,11 @@ const siteName = text((site) => (site === '' ? 'expected the name of a site, not
 
 const LEVELS = 'DEBUG, INFO, WARNING, ERROR, CRITICAL'
 
-/** The keys for the member's identity, and for the agent's work besides managing PostgreSQL. */
+/**
+ * Declares the configuration keys for the member's identity, and for the agent's work besides managing PostgreSQL. Each key has its description for
+ * the manual, and its default and check. The second argument of `section` says whether a change needs a restart of the agent (`agent`) or only a
+ * `reload`.
+ */
 export const MEMBER_KEYS = [
   ...section('', 'agent', {
     scope: ['Name of the cluster, the same for all its members.', { mandatory: true, env: 'text' }],

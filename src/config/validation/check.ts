@@ -26,7 +26,7 @@ export interface Issue extends Pick<KeyProblem, 'message'> {
   readonly kind: 'type' | 'value'
 }
 
-/** Returns the issues of a value, and none for a good one (spec configuration.md 9.2). */
+/** Returns the issues of a value, and none for a good one. */
 export type Check = (value: Json, context: Context) => readonly Issue[] | Promise<readonly Issue[]>
 
 /** The JSON Schema of each check. It is declared where the check is built, so that both come from one place. */

@@ -11,7 +11,7 @@ import type { Config } from '../types.ts'
 export function checkSecurity(root: Section, { postgresql, store }: Pick<Config, 'postgresql' | 'store'>): void {
   checkRestapi(root.section('restapi'))
   checkCredentials(root.section('ctl'))
-  unused(root.section('ctl'), ['keyfile'], 'certfile')
+  reportIfUnused(root.section('ctl'), ['keyfile'], 'certfile')
   for (const name of ['superuser', 'replication', 'rewind'] as const)
     checkUser(root.section('postgresql').section('authentication').section(name), postgresql[name]?.options ?? {})
   if (store.kind !== null && store.kind !== 'raft' && store.kind !== 'kubernetes')
@@ -24,7 +24,7 @@ function checkRestapi(restapi: Section): void {
   const verifyClient = restapi.text('verify_client')?.toLowerCase()
   if ((verifyClient === 'optional' || verifyClient === 'required') && restapi.text('certfile') === null)
     restapi.fatal('verify_client', `is ${verifyClient}, which needs TLS: set restapi.certfile, or remove verify_client`)
-  unused(restapi, ['keyfile', 'ciphers'], 'certfile')
+  reportIfUnused(restapi, ['keyfile', 'ciphers'], 'certfile')
 }
 
 function checkCredentials(section: Section): void {
@@ -49,14 +49,14 @@ function checkUser(user: Section, keywords: Readonly<Record<string, string>>): v
 }
 
 function checkStore(section: Section, kind: string): void {
-  unused(section, ['key'], 'cert')
+  reportIfUnused(section, ['key'], 'cert')
   const isZooKeeper = kind === 'zookeeper' || kind === 'exhibitor'
   const useSsl = section.get('use_ssl')
   if (isZooKeeper && isTruthy(useSsl) && parseBool(useSsl) === undefined)
     section.fatal('use_ssl', `is '${section.text('use_ssl')}': expected true or false`)
   if (kind.startsWith('etcd') && section.text('url') === null && section.text('proxy') === null) {
-    unused(section, ['username'], 'password')
-    unused(section, ['password'], 'username')
+    reportIfUnused(section, ['username'], 'password')
+    reportIfUnused(section, ['password'], 'username')
   }
   const addresses = JSON.stringify(
     ['url', 'proxy', 'host', 'hosts', 'protocol', 'scheme'].map((key) => section.get(key)),
@@ -75,7 +75,8 @@ function mustBeText(section: Section, key: string): void {
   if (typeof value === 'object' && isTruthy(value)) section.fatal(key, 'must be a string')
 }
 
-function unused(section: Section, keys: readonly string[], needed: string): void {
+/** Logs an error for each of `keys` that is set although the key `needed` is not. */
+function reportIfUnused(section: Section, keys: readonly string[], needed: string): void {
   if (isTruthy(section.get(needed))) return
   for (const key of keys) if (isTruthy(section.get(key))) section.error(key, `has no effect without ${needed}`)
 }

@@ -1,3 +1,5 @@
+// The validation of the settings that name PostgreSQL's programs and its data directory. These checks look at the host, through `world`.
+
 import { join } from 'node:path'
 import { tooOld } from '../../cluster/supported-server.ts'
 import { isObject, type JsonObject } from '../../cluster/text/json.ts'

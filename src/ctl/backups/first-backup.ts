@@ -18,6 +18,7 @@ const POLL_MS = 2000
  */
 const IDLE_LIMIT_MS = 180_000
 
+/** `full` is a full backup, and `test` a restore test. */
 type Work = 'full' | 'test'
 type Find = (backups: readonly JsonObject[]) => JsonObject | undefined
 
@@ -46,7 +47,7 @@ async function awaitListed(session: Session, cluster: string, work: Work | 'noth
   const { clock, signal } = session
   const display = new ProgressDisplay(session)
   let activeAt = clock.now()
-  let [idlePolls, isDone] = [0, false]
+  let [idlePolls, wasRequested] = [0, false]
   try {
     for (; ; await clock.sleep(POLL_MS, signal)) {
       signal.throwIfAborted()
@@ -58,10 +59,10 @@ async function awaitListed(session: Session, cluster: string, work: Work | 'noth
       idlePolls = running === null ? idlePolls + 1 : 0
       let reason = typeof report === 'string' ? report : 'the repository does not list the result'
       // The work is requested only after two polls have found the member idle, because it may be about to begin by itself.
-      if (target && idlePolls > 1 && !isDone && work !== 'nothing') {
+      if (target && idlePolls > 1 && !wasRequested && work !== 'nothing') {
         display.clear()
         const refusal = await requestWork(session, target, work)
-        isDone = refusal === null
+        wasRequested = refusal === null
         if (refusal === null) activeAt = clock.now()
         else reason = refusal
       }

@@ -1,3 +1,5 @@
+// The kinds of options and positional arguments from which the commands of `matriarchctl` are declared. Each converts and validates its own value.
+
 import { UsageError } from '../errors.ts'
 
 /** An option of a command, and how the strings given for it on the command line become its value. */

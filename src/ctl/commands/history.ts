@@ -13,7 +13,7 @@ const COLUMNS: readonly PrettyColumn[] = [
   { header: 'New Leader', align: 'left' },
 ]
 
-/** Spec ctl.md 8.6. */
+/** `matriarchctl history` prints the `history` key of the DCS. */
 export default defineCommand({
   description: 'List the past timelines: where and when each ended, and which member led next.',
   arguments: { cluster: optional('CLUSTER_NAME') },

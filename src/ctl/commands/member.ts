@@ -45,25 +45,26 @@ export default defineCommand({
     if (witness && action === 'remove') throw new UsageError('--witness describes a new host; remove has none.')
     if (isWitness(session.config.document))
       throw new CtlError('This host is a witness: run the command on a host with PostgreSQL')
-    const own = await localHolder(session)
+    const thisHost = await localHolder(session)
     const joining = request.joining && {
       host: request.joining,
       directory: out ?? request.joining.name,
-      tls: await certificateFor(session, own, request.joining, { ca, days: daysOf(days) }),
-      copied: witness ? {} : otherSiteFile(own),
+      tls: await certificateFor(session, thisHost, request.joining, { ca, days: daysOf(days) }),
+      copied: witness ? {} : otherSiteFile(thisHost),
     }
     const cluster = clusterName(session, null)
     const { view } = (await readSnapshot(session, cluster, null)).groups[0]
     if (!view.config) throw new SetupError(`The config key does not exist in the cluster ${cluster}`)
     const status = await raftStatus(session)
     const facts = {
-      own,
+      own: thisHost,
       file: session.config.written,
       dynamic: view.config.document,
       running: view.members.map((member) => ({ name: member.name, address: memberHost({ member }) })),
       members: view.members,
       leader: lockOwner(view),
       synchronous: view.sync.voters,
+      // `isThere` says that a Raft member is reachable, which this host always is.
       group: status.members.map((one) => ({ ...one, isThere: one.isThere || one.address === status.self })),
     }
     const plan = planMembers(facts, request)
@@ -87,7 +88,7 @@ export default defineCommand({
       terminal.write(
         `${plan.leaving} is removed. Take it out of connection strings, routers, load balancers and monitoring\n`,
       )
-    if (joining && plan.file) writeHost(session, own, joining, plan.file)
+    if (joining && plan.file) writeHost(session, thisHost, joining, plan.file)
   },
 })
 
@@ -145,9 +146,9 @@ function writeHost(
   { host, directory, copied, tls: { certificate, key, hasLocalhost } }: Joining,
   planned: JsonObject,
 ): void {
-  const isBound = !hasLocalhost && !isWitness(planned)
-  const file = isBound ? listeningAt(planned, host) : planned
-  if (isBound) terminal.write(`${withoutLocalhostText(host)}\n`)
+  const bindsOwnAddress = !hasLocalhost && !isWitness(planned)
+  const file = bindsOwnAddress ? listeningAt(planned, host) : planned
+  if (bindsOwnAddress) terminal.write(`${withoutLocalhostText(host)}\n`)
   writeDirectory(directory, {
     ...copied,
     'patroni.yml': printYaml(file, { sortKeys: false }),

@@ -79,18 +79,21 @@ export default defineCommand({
   async run(session, { cluster }, { force, suspends, ...given }) {
     if ([given.at, given.lsn, given.restorePoint, given.timeline].every((one) => one === null))
       throw new UsageError("Missing option '--at'.")
-    const own = session.config.member
-    const asked = JSON.stringify([given.at, given.lsn, given.restorePoint, given.backup, given.timeline])
-    const restoredLeader = own && (await continueInterrupted(session, cluster, own, asked))
+    const localMember = session.config.member
+    const targetOptions = JSON.stringify([given.at, given.lsn, given.restorePoint, given.backup, given.timeline])
+    const restoredLeader = localMember && (await continueInterrupted(session, cluster, localMember, targetOptions))
     if (restoredLeader)
-      return finish(session, cluster, restoredLeader, { state: 'restored, as the interrupted run was asked', suspends })
+      return resumeAndAwaitReplicas(session, cluster, restoredLeader, {
+        state: 'restored, as the interrupted run was asked',
+        suspends,
+      })
     const group = await readGroup(session, cluster)
     const leader = localLeader(session, cluster, group)
     requireSecrets(session.config.partial?.unread, /^(postgresql|ctl|restapi)\.authentication\.(\w+\.)?password$/)
     if (!suspends) warnWithoutStandby(session, group)
     const origin = await findOrigin(session, cluster, group, { ...given, tool: null, stanza: null })
-    await replaceData(session, cluster, leader, { origin, asked, force, suspends })
-    await finish(session, cluster, leader, { state: untilText(origin.until), suspends })
+    await replaceData(session, cluster, leader, { origin, asked: targetOptions, force, suspends })
+    await resumeAndAwaitReplicas(session, cluster, leader, { state: untilText(origin.until), suspends })
   },
 })
 
@@ -104,6 +107,7 @@ interface RestoreOrder {
   /** The command-line options that choose the recovery target, as text. A repeated run compares them with those of the interrupted run. */
   readonly asked: string
   readonly force: boolean
+  /** The option that suspends strict synchronous mode until a standby has the restored data. */
   readonly suspends: boolean
 }
 
@@ -119,10 +123,10 @@ async function readGroup(session: Session, cluster: string): Promise<Group> {
 async function continueInterrupted(
   session: Session,
   cluster: string,
-  own: LocalMember,
-  asked: string,
+  localMember: LocalMember,
+  targetOptions: string,
 ): Promise<Leader | null> {
-  const { dataDir, name } = own
+  const { dataDir, name } = localMember
   const note = await readNote(dataDir)
   if (!note) return null
   if (isRunning(note))
@@ -131,16 +135,17 @@ async function continueInterrupted(
     )
   if (note.hasResumed && (await readGroup(session, cluster)).settings.paused)
     throw new CtlError('The cluster is paused, and not by the earlier restore: matriarchctl resume')
-  if (note.target !== asked && note.hasPaused && (await readGroup(session, cluster)).settings.paused)
+  if (note.target !== targetOptions && note.hasPaused && (await readGroup(session, cluster)).settings.paused)
     throw new CtlError('An interrupted restore has paused the cluster. Run it again with the same target')
   const isSwapped = await completeSwap(dataDir)
   const group = await readGroup(session, cluster)
   const member = memberNamed(group.view, name)
   const owner = lockOwner(group.view)
-  const isOurs =
-    note.target === asked && note.hasPaused && (owner === name || (owner === null && group.settings.paused))
-  if (isOurs) {
+  const isResumable =
+    note.target === targetOptions && note.hasPaused && (owner === name || (owner === null && group.settings.paused))
+  if (isResumable) {
     if (!member) throw new CtlError(`Start the agent of ${name}, and run this command again`)
+    // `target` is the member to which REST calls go, not the recovery target.
     const target = { name, group, member }
     session.terminal.write('An earlier run was interrupted, and this one takes it up\n')
     // Signal 0 only tests whether the postmaster runs. A paused agent does not start it unasked.
@@ -151,7 +156,7 @@ async function continueInterrupted(
       session.terminal.write(
         `That run has restored the data, and commits since then stay. To restore again, let this run end, move ${replacedBy(dataDir)} away, and repeat the command\n`,
       )
-      return { own, target }
+      return { own: localMember, target }
     }
     await resume(session, cluster)
   }
@@ -178,7 +183,10 @@ function localLeader({ config }: Session, cluster: string, group: Group): Leader
   return { own: config.member, target: { name: member.name, group, member } }
 }
 
-/** Leaves the cluster paused, and its leader running with the restored data. */
+/**
+ * Restores the backup beside the leader's data, asks for confirmation and swaps the directories. It leaves the cluster paused, and its leader
+ * running with the restored data.
+ */
 function replaceData(
   session: Session,
   cluster: string,
@@ -213,25 +221,30 @@ function replaceData(
   })
 }
 
-async function restoreBeside(session: Session, own: LocalMember, place: CopyPlace, origin: Origin): Promise<void> {
+async function restoreBeside(
+  session: Session,
+  localMember: LocalMember,
+  place: CopyPlace,
+  origin: Origin,
+): Promise<void> {
   const { terminal, clock, signal } = session
-  terminal.write(`Restoring beside ${own.dataDir}, ${sourceText(origin)}. Clients go on\n`)
+  terminal.write(`Restoring beside ${localMember.dataDir}, ${sourceText(origin)}. Clients go on\n`)
   const display = new ProgressDisplay(session)
   const beforeStart = async (): Promise<void> => {
-    if (origin.backup.timeline !== null) await carryHistory(origin.backup.timeline, own.dataDir, place.dataDir)
+    if (origin.backup.timeline !== null) await carryHistory(origin.backup.timeline, localMember.dataDir, place.dataDir)
     await passUsedTimelines(origin, place.dataDir)
   }
-  const request = { ...origin, place, member: own, beforeStart, onProgress: display.report }
+  const request = { ...origin, place, member: localMember, beforeStart, onProgress: display.report }
   const made = await display.during(() => makeCopy(request, clock, signal))
   if (made.kind === 'failed') throw new CtlError(`Nothing was changed: ${made.reason}`)
   if (made.lastCommit !== null) terminal.write(`The last transaction in it: ${made.lastCommit}\n`)
-  await setPasswords(session, own, place)
+  await setPasswords(session, localMember, place)
   if (!(await stopCopy(place, 'fast')))
     throw new CtlError(`Nothing was changed: the copy in ${place.dataDir} does not stop`)
 }
 
 /** Resumes the cluster and then waits for the replicas, which rewind only after the pause has ended. */
-async function finish(
+async function resumeAndAwaitReplicas(
   session: Session,
   cluster: string,
   { own, target }: Leader,
@@ -248,17 +261,19 @@ async function finish(
   await settleStrictMode(session, cluster, { group: target.group.number, suspends })
   const began = session.clock.now()
   const areBack = await awaitReplicas(session, await readGroup(session, cluster), copied)
-  const commits = await awaitRestoredCommits(
+  const canCommit = await awaitRestoredCommits(
     session,
     cluster,
     target.group.number,
     elapsedMs(began, session.clock.now()),
   )
   // While the note stays, a repeated command continues this restore instead of beginning another.
-  if (areBack && commits) await removeNote(own.dataDir)
-  const rest = commits ? 'not every replica follows yet' : 'commits wait for a synchronous standby'
+  if (areBack && canCommit) await removeNote(own.dataDir)
+  const rest = canCommit ? 'not every replica follows yet' : 'commits wait for a synchronous standby'
   const done = `${cluster} is ${state}`
-  session.terminal.write(areBack && commits ? `Success: ${done}\n` : `${done}, but ${rest}: see matriarchctl status\n`)
+  session.terminal.write(
+    areBack && canCommit ? `Success: ${done}\n` : `${done}, but ${rest}: see matriarchctl status\n`,
+  )
 }
 
 async function resume(session: Session, cluster: string): Promise<void> {

@@ -3,7 +3,7 @@ import { integer, optional } from '../cli/options.ts'
 import { clusterName, groupOrConfigured, readSnapshot } from '../dcs/reading.ts'
 import { yamlText } from '../table/format.ts'
 
-/** Spec ctl.md 8.7. */
+/** `matriarchctl show-config` prints the dynamic configuration as YAML. */
 export default defineCommand({
   description: 'Show the dynamic configuration of a cluster in the DCS.',
   arguments: { cluster: optional('CLUSTER_NAME') },

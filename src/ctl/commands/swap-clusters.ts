@@ -36,6 +36,7 @@ export default defineCommand({
     const from = { session, scope: clusterName(session, args.cluster) }
     const standby = { session: other, scope: clusterName(other, to) }
     if (other === session && standby.scope === from.scope) throw new CtlError(`--to ${to} names the cluster itself`)
+    // `wanted` is the cluster that is to be the primary cluster in the end.
     await swapClusters(rollback ? { wanted: from, other: standby } : { wanted: standby, other: from }, {
       address: host ? { host, port: port ?? 5432 } : null,
       lagMs: maxLag * 1000,

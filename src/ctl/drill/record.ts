@@ -1,5 +1,8 @@
-// What a drill records. All times are milliseconds on the monotonic clock of its own host, so the servers' clocks do not matter.
+// A drill measures an outage from the clients' side: it keeps trying to commit numbered rows (`seq`) while a fault happens, and checks in the end
+// that no acknowledged row is lost. These types are its record. All times are milliseconds on the monotonic clock of the drill's own host, so the
+// servers' clocks do not matter.
 
+/** How one attempt to commit has ended. */
 export type Outcome =
   /** `server` identifies one run of one postmaster on one timeline. */
   | { readonly kind: 'acknowledged'; readonly seq: number; readonly server: string }

@@ -28,7 +28,7 @@ export function planAdmission(
   hosts: readonly Host[],
   mayReplace: boolean,
 ): AdmissionPlan | string {
-  const refusal = whyNot(facts, hosts) ?? (mayReplace ? null : whyTaken(facts.dynamic, hosts))
+  const refusal = whyNot(facts, hosts) ?? (mayReplace ? null : whySlotIsTaken(facts.dynamic, hosts))
   if (refusal !== null) return refusal
   const addresses = [...new Set(hosts.map(({ address }) => address))]
   const before = otherSiteHosts(facts.dynamic)
@@ -36,16 +36,19 @@ export function planAdmission(
   const { standbyCluster } = clusterSettings(facts.dynamic, DEFAULT_TIMING)
   // `standby_cluster.host` is updated only if it lists hosts that were admitted before. Any other value is the user's own choice and stays, as with a
   // load balancer's address or a separate port for each host.
-  const follows =
+  const updatesStandbyHost =
     standbyCluster?.host?.split(',').every((host) => before.includes(host)) && !standbyCluster.port?.includes(',')
   const host = addresses.join(',')
   return {
-    dynamic: mergePatch(withOtherSite(facts.dynamic, addresses), follows ? { standby_cluster: { host } } : {}),
+    dynamic: mergePatch(
+      withOtherSite(facts.dynamic, addresses),
+      updatesStandbyHost ? { standby_cluster: { host } } : {},
+    ),
     notes: [
       `pg_hba admits the other site: ${addresses.join(', ')}`,
       ...(gone.length > 0 ? [`pg_hba no longer admits ${gone.join(', ')}`] : []),
       ...(standbyCluster
-        ? [`standby_cluster.host ${follows ? `is ${host}` : `stays ${standbyCluster.host ?? 'unset'}`}`]
+        ? [`standby_cluster.host ${updatesStandbyHost ? `is ${host}` : `stays ${standbyCluster.host ?? 'unset'}`}`]
         : [`The replication slot ${OTHER_SITE_SLOT} retains WAL whenever that site does not stream`]),
     ],
   }
@@ -57,6 +60,7 @@ function whyNot({ file, dynamic, members }: AdmissionFacts, hosts: readonly Host
     return 'expected a cluster made by matriarch init, whose dynamic postgresql.pg_hba has a replication rule for each host and whose files have no pg_hba'
   const { useSlots, clusterSwap } = clusterSettings(dynamic, DEFAULT_TIMING)
   if (!useSlots) return `postgresql.use_slots is off, and the other site needs the replication slot ${OTHER_SITE_SLOT}`
+  // A swap is a planned exchange of roles between a primary cluster and its standby cluster.
   if (clusterSwap) return 'a swap is unfinished: run swap-clusters again first'
   if (members.some((name) => slotName(name) === OTHER_SITE_SLOT))
     return `a member's name gives it the replication slot ${OTHER_SITE_SLOT}, which the other site needs`
@@ -73,7 +77,7 @@ function whyNot({ file, dynamic, members }: AdmissionFacts, hosts: readonly Host
  * Returns a refusal if the slot for the other site already serves different hosts. Two standby clusters on one slot would lock each other out, and
  * each would release the WAL that the other needs.
  */
-function whyTaken(dynamic: JsonObject, hosts: readonly Host[]): string | null {
+function whySlotIsTaken(dynamic: JsonObject, hosts: readonly Host[]): string | null {
   const admitted = otherSiteHosts(dynamic)
   const hasSlot = Object.hasOwn(clusterSettings(dynamic, DEFAULT_TIMING).permanentSlots, OTHER_SITE_SLOT)
   if (hosts.some(({ address }) => admitted.includes(address)) || (admitted.length === 0 && !hasSlot)) return null

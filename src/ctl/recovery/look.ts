@@ -62,14 +62,14 @@ export async function lookAround(
   const addresses = [...new Set([...members, ...(survey.successor?.members.map(addressOf) ?? []), ...partners])].filter(
     (address) => address !== selfAddress,
   )
-  const places = serverPlaces(session, view, addresses, host.name)
+  const endpoints = postgresEndpoints(session, view, addresses, host.name)
   const [answers, servers] = await Promise.all([
     Promise.all(addresses.map((address) => askPeer(session, address))),
-    Promise.all(places.map(async (place) => ({ ...place, role: await serverRoleAt(session, place.address) }))),
+    Promise.all(endpoints.map(async (place) => ({ ...place, role: await serverRoleAt(session, place.address) }))),
   ])
   const peers = answers.filter((answer) => typeof answer !== 'string').filter((peer) => peer.survey.id !== survey.id)
   const silent = addresses.filter((_, i) => typeof answers[i] === 'string')
-  const hasAnsweringAgent = ({ name, raftAddress }: ServerPlace): boolean =>
+  const hasAnsweringAgent = ({ name, raftAddress }: PostgresEndpoint): boolean =>
     peers.some((peer) => peer.host?.name === name || addressOf(peer.survey.id) === raftAddress)
   return {
     own: { survey, host },
@@ -77,6 +77,7 @@ export async function lookAround(
     peers,
     // `raft.partner_addrs` may name hosts that were removed long ago.
     silent: silent.filter((address) => members.length === 0 || members.includes(address)),
+    // A stray is a PostgreSQL server that answers although its agent does not.
     strays: servers.flatMap((one) =>
       one.role && !hasAnsweringAgent(one) ? [{ address: one.address, role: one.role }] : [],
     ),
@@ -120,22 +121,22 @@ function viewOf({ keys }: Survey, prefix: string): ClusterView {
   )
 }
 
-interface ServerPlace {
+interface PostgresEndpoint {
   readonly address: string
   readonly name: string | null
   readonly raftAddress: string | undefined
 }
 
 /** Returns the PostgreSQL addresses of the other hosts. A host whose member key has expired is assumed to use the same port as this host. */
-function serverPlaces(
+function postgresEndpoints(
   { config }: Session,
   view: ClusterView,
   raftAddresses: readonly string[],
   self: string,
-): readonly ServerPlace[] {
+): readonly PostgresEndpoint[] {
   const own = splitHostPort(textAt(config.document, ['postgresql', 'connect_address']), 5432)
   const ownRaftHost = splitHostPort(ownRaft({ config }).selfAddress, null).host
-  const published = (member: Member): readonly ServerPlace[] => {
+  const published = (member: Member): readonly PostgresEndpoint[] => {
     const { host, port } = memberAddress(member)
     const place = { name: member.name, raftAddress: raftAddressOf(member.data) }
     return host === null || port === null ? [] : [{ ...place, address: joinHostPort(host, String(port)) }]
@@ -183,10 +184,10 @@ async function serverRoleAt(
  */
 export async function lookForLife(session: Session): Promise<string | null> {
   const { selfAddress, partners } = ownRaft(session)
-  const places = serverPlaces(session, EMPTY_VIEW, partners, '')
+  const endpoints = postgresEndpoints(session, EMPTY_VIEW, partners, '')
   const [answers, roles] = await Promise.all([
     Promise.all([selfAddress, ...partners].map((address) => askPeer(session, address))),
-    Promise.all(places.map(({ address }) => serverRoleAt(session, address))),
+    Promise.all(endpoints.map(({ address }) => serverRoleAt(session, address))),
   ])
   const running = answers.filter((answer) => typeof answer !== 'string')
   const survivor = running.find(({ host }) => host?.systemIdentifier)?.host
@@ -194,6 +195,6 @@ export async function lookForLife(session: Session): Promise<string | null> {
     return `${survivor.name} runs and has data, which may be newer than any backup. Run matriarchctl status on that host`
   if (running.length > 0)
     return `stop the agents at ${running.map(({ survey }) => addressOf(survey.id)).join(', ')} first: systemctl stop matriarch`
-  const server = places.find((_, i) => roles[i] !== null)
+  const server = endpoints.find((_, i) => roles[i] !== null)
   return server ? `PostgreSQL at ${server.address} answers. Start its agent, or stop it` : null
 }

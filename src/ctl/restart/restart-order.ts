@@ -14,9 +14,9 @@ const NOT_BELOW_LEADER = [
 type Change = 'raised' | 'lowered' | 'other'
 
 /**
- * Replicas come first, so that a change with which PostgreSQL cannot start never reaches the leader. The leader precedes them only if a setting in
- * `NOT_BELOW_LEADER` is lowered and none is raised. If other settings change too, one replica restarts before the leader to try them, and so is
- * listed twice.
+ * The order in which `matriarchctl` restarts members for changed settings. Replicas come first, so that a change with which PostgreSQL cannot start
+ * never reaches the leader. The leader precedes them only if a setting in `NOT_BELOW_LEADER` is lowered and none is raised. If other settings
+ * change too, one replica restarts before the leader to try them, and so is listed twice.
  */
 export function inRestartOrder(members: readonly Target[]): readonly Target[] {
   const changes = new Set(members.flatMap(changesOf))
@@ -28,7 +28,7 @@ export function inRestartOrder(members: readonly Target[]): readonly Target[] {
   return [...trial, ...leaders, ...replicas]
 }
 
-/** `reasons` is a member's `pending_restart_reason`. */
+/** Returns the settings of `NOT_BELOW_LEADER` that a pending restart lowers. `reasons` is a member's `pending_restart_reason`. */
 export function loweredLimits(reasons: Json | undefined): string[] {
   return Object.entries(isObject(reasons) ? reasons : {})
     .filter((entry) => changeOf(entry) === 'lowered')

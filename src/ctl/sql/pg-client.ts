@@ -18,7 +18,7 @@ import { environmentKeywords, serviceKeywords } from './keywords.ts'
 
 const CONNECT_MS = 5000
 
-/** Connects as libpq does, with its variables, service file, password file and `sslmode` fallbacks (spec ctl.md 8.4). */
+/** The SQL client of `matriarchctl`. It connects as libpq does, with its variables, service file, password file and `sslmode` fallbacks. */
 export function pgClient(env: NodeJS.ProcessEnv, clock: Clock): SqlClient {
   return {
     connect: async (given) => {

@@ -60,7 +60,7 @@ export function cautions(source: Side, target: Side): readonly string[] {
 }
 
 /** The keys that are left out when the two configurations are compared, because they differ by design or the swap sets them. */
-const OWN_KEYS = [
+const UNCOMPARED_KEYS = [
   'upgrade_in_place',
   'standby_cluster',
   'former_standby_cluster',
@@ -70,15 +70,15 @@ const OWN_KEYS = [
   'pause',
 ]
 /** The values of these keys may contain a password. */
-const UNSHOWN = /command|conninfo|password|secret|pg_hba/
+const SECRET_KEYS = /command|conninfo|password|secret|pg_hba/
 
 /** Lists the settings that differ. They matter because each cluster keeps its dynamic configuration, so the new primary runs with the target's. */
 function differences(source: Side, target: Side): readonly string[] {
-  const [from, to] = [new Map(leaves(source.document)), new Map(leaves(target.document))]
+  const [from, to] = [new Map(flatten(source.document)), new Map(flatten(target.document))]
   const shown = (key: string, value: Json | undefined): string =>
-    value === undefined ? 'not set' : UNSHOWN.test(key) ? '(see show-config)' : JSON.stringify(value)
+    value === undefined ? 'not set' : SECRET_KEYS.test(key) ? '(see show-config)' : JSON.stringify(value)
   return [...new Set([...from.keys(), ...to.keys()])]
-    .filter((key) => !OWN_KEYS.includes(key.split('.')[0] ?? '') && !isSameValue(from.get(key), to.get(key)))
+    .filter((key) => !UNCOMPARED_KEYS.includes(key.split('.')[0] ?? '') && !isSameValue(from.get(key), to.get(key)))
     .sort()
     .map(
       (key) =>
@@ -87,9 +87,9 @@ function differences(source: Side, target: Side): readonly string[] {
 }
 
 /** Flattens a document into dotted keys. Numbers become strings, because `200` and `"200"` are the same setting. */
-function leaves(document: JsonObject, prefix = ''): readonly (readonly [string, Json])[] {
+function flatten(document: JsonObject, prefix = ''): readonly (readonly [string, Json])[] {
   return Object.entries(document).flatMap(([key, value]) => {
-    if (isObject(value)) return leaves(value, `${prefix}${key}.`)
+    if (isObject(value)) return flatten(value, `${prefix}${key}.`)
     return value === null ? [] : [[`${prefix}${key}`, typeof value === 'number' ? String(value) : value] as const]
   })
 }

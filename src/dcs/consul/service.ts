@@ -28,7 +28,7 @@ const LONGEST_NAME = 230
 const CHECK_EVERY_LOOPS = 6
 const ROLES = ['primary', 'replica', 'standby_leader']
 
-/** Registers this member as an instance of the service of its cluster, with a health check (spec dcs.md 3.4). */
+/** Registers this member as an instance of its cluster's service in Consul, with a health check, so that clients find it by DNS. */
 export class Service {
   readonly #deps: Deps
   readonly #serviceName: string

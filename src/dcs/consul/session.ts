@@ -100,7 +100,7 @@ export class OwnSession {
       const [session] = listIn(answer.body)
       const ttlMs = durationMs(textForm(session?.['TTL']))
       if (ttlMs > 0)
-        return this.#confirmed(held.id, held.ttlMs, { sentAt: answer.sentAt, lastsMs: ttlMs * TTL_MULTIPLIER })
+        return this.#recordRenewal(held.id, held.ttlMs, { sentAt: answer.sentAt, lastsMs: ttlMs * TTL_MULTIPLIER })
       return { kind: 'unknown', reason: 'the answer to the renewal of a session has no session in it' }
     }
     if (answer.kind !== 'answer' || answer.status !== 404) return failed(answer)
@@ -155,7 +155,7 @@ export class OwnSession {
     )
     const created = answer.kind === 'answer' && answer.status === 200 ? parseJson(answer.body) : null
     if (isObject(created) && typeof created['ID'] === 'string' && answer.kind === 'answer') {
-      return this.#confirmed(created['ID'], ttlMs, { sentAt: answer.sentAt, lastsMs: ttlMs * TTL_MULTIPLIER })
+      return this.#recordRenewal(created['ID'], ttlMs, { sentAt: answer.sentAt, lastsMs: ttlMs * TTL_MULTIPLIER })
     }
     const least = answer.kind === 'answer' ? leastTtlMs(answer.body) : null
     if (least === null || least <= ttlMs) return failed(answer)
@@ -166,7 +166,7 @@ export class OwnSession {
     return this.#create(budget)
   }
 
-  #confirmed(id: string, ttlMs: number, lease: Lease): SessionOutcome {
+  #recordRenewal(id: string, ttlMs: number, lease: Lease): SessionOutcome {
     if (!this.#held || this.#held.id !== id || this.#held.lease.sentAt < lease.sentAt) this.#held = { id, ttlMs, lease }
     return { kind: 'held', id, lease }
   }

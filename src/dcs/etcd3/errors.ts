@@ -1,3 +1,5 @@
+// Reads the errors of etcd's v3 JSON gateway, and classifies them: whether to retry, and whether the request may have been carried out.
+
 import { isObject, type Json } from '../../cluster/text/json.ts'
 import { inOneLine } from '../../cluster/text/values.ts'
 import { firstDocument } from './wire.ts'
@@ -36,7 +38,7 @@ export const TEXT = {
 const PLAIN_TEXT_MAX = 200
 const NO_GATEWAY = "etcd3 needs the JSON gateway: set enable-grpc-gateway: true in etcd's configuration file"
 
-/** For these error texts the code is taken from this table, because etcd's releases and its gateway give them different codes (spec dcs.md 3.2). */
+/** For these error texts the code is taken from this table, because etcd's releases and its gateway give them different codes. */
 const CODE_OF_TEXT: Readonly<Record<string, number>> = {
   'context deadline exceeded': CODE.deadlineExceeded,
   [TEXT.leaseNotFound]: CODE.notFound,

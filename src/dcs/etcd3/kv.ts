@@ -4,7 +4,7 @@ import type { Condition, Write } from '../tree/tree.ts'
 import type { CallOutcome } from './gateway.ts'
 import { encode, int64, type KeyValue, prefixEnd, readKeyValues } from './wire.ts'
 
-/** Builds the requests and reads the answers of etcd's key-value API as JSON (spec dcs.md 3.2), without I/O. */
+/** Builds the requests and reads the answers of etcd's key-value API as JSON, without I/O. */
 
 export function rangeOfPrefix(prefix: string): JsonObject {
   return { key: encode(prefix), range_end: prefixEnd(prefix) }

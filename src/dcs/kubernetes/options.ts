@@ -12,7 +12,7 @@ export interface EndpointPort {
   readonly protocol?: string
 }
 
-/** The parsed section `kubernetes` (spec dcs.md 3.7). */
+/** The parsed section `kubernetes` of the configuration, for the Kubernetes API as the DCS. */
 export interface KubernetesOptions {
   readonly namespace: string
   /** These labels, together with that of the scope, select the objects and pods of the cluster. */

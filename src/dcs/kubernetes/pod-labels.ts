@@ -4,7 +4,7 @@ import type { AnnotationChanges } from './objects.ts'
 import type { RoleLabels } from './options.ts'
 
 /** While a member is in one of these states, its pod has the bootstrap labels. */
-const MAKING_DATA = [
+const BOOTSTRAP_STATES = [
   'initializing new cluster',
   'running custom bootstrap script',
   'starting after custom bootstrap',
@@ -12,17 +12,19 @@ const MAKING_DATA = [
 ]
 
 /**
- * The labels by which Services choose pods (spec dcs.md 3.7). Pure.
- * @param text the member's key
+ * The labels of a member's pod, by which Services choose the primary or the replicas.
+ * @param text the value of the member's key
  * @param isLeader whether the member has the lock
  */
 export function podLabels(text: string, isLeader: boolean, options: RoleLabels): AnnotationChanges {
   const document = parseJson(text)
   const { state, role } = isObject(document) ? document : {}
-  const isMaking = MAKING_DATA.includes(textForm(state))
+  const isBootstrapping = BOOTSTRAP_STATES.includes(textForm(state))
   const [value, temporary] = roleValues(textForm(state), textForm(role), isLeader, options)
   return {
-    ...Object.fromEntries(Object.entries(options.bootstrap).map(([label, given]) => [label, isMaking ? given : null])),
+    ...Object.fromEntries(
+      Object.entries(options.bootstrap).map(([label, given]) => [label, isBootstrapping ? given : null]),
+    ),
     ...(options.temporary === null ? {} : { [options.temporary]: temporary }),
     [options.label]: value,
   }

@@ -11,15 +11,15 @@ import type { StartOutcome, StoreDeps, StoreIdentity } from '../tree/store.ts'
 import type { Condition, Held, KeepOutcome, Keys, Tree, Write, WriteOutcome } from '../tree/tree.ts'
 import type { Backend, LocalKeys } from './backend.ts'
 
-const EVERYTHING: readonly StoreEvent[] = ['leader', 'config', 'failover', 'status', 'sync', 'members', 'initialize']
+const ALL_EVENTS: readonly StoreEvent[] = ['leader', 'config', 'failover', 'status', 'sync', 'members', 'initialize']
 
 /**
- * The tree of keys on the embedded Raft (spec dcs.md 3.8). A member has all keys itself. Before each read the Raft leader confirms that they are
- * current, so a member that is cut off notices that. Each change of a key that is bound to this member's lease prolongs the lease in the same step.
+ * The tree of keys on the embedded Raft. A member has a local copy of all keys. Before each read the Raft leader confirms that the copy is current,
+ * so a member that is cut off notices that. Each change of a key that is bound to this member's lease prolongs the lease in the same step.
  *
- * The holder of the leader lock reads at the Raft leader while its own log is late, that is, while a write to it is slow or hangs. That log often
- * shares the disk of PostgreSQL, and the agent needs the DCS to hand the lock over. Any other member waits for its log, so that a member with a hung
- * disk wins no election.
+ * A member's own Raft log is "late" while a write to it is slow or hangs. The holder of the leader lock then reads at the Raft leader instead,
+ * because that log often shares the disk of PostgreSQL, and the agent needs the DCS to hand the lock over. Any other member waits for its log, so
+ * that a member with a hung disk wins no election.
  */
 export class RaftTree implements Tree {
   readonly atomic = 'tree'
@@ -35,7 +35,7 @@ export class RaftTree implements Tree {
   /** The lease as the last request has prolonged it. */
   #lastRenewal: Lease | null = null
   /** The log index of this member's last change. A copy that lacks it must not be used. */
-  #written = 0
+  #lastWriteIndex = 0
   #keys: { readonly index: number; readonly keys: Keys } | null = null
   #unsubscribe: readonly (() => void)[] = []
 
@@ -48,7 +48,7 @@ export class RaftTree implements Tree {
 
   get copy(): Keys | null {
     const { local } = this.#backend
-    return !local || local.isLogLate || local.index < this.#written ? null : this.#keysIn(local)
+    return !local || local.isLogLate || local.index < this.#lastWriteIndex ? null : this.#keysIn(local)
   }
 
   #keysIn(local: LocalKeys): Keys {
@@ -79,7 +79,7 @@ export class RaftTree implements Tree {
   async read(budget: Budget): Promise<StoreOutcome<Keys>> {
     const { local } = this.#backend
     if (!local) return this.readAll(budget)
-    const written = this.#written
+    const written = this.#lastWriteIndex
     if (this.#hasLockIn(local)) {
       const read = await local.readDespiteLog(this.#identity.prefix, budget)
       if (read.kind !== 'current') return read.kind === 'keys' ? { kind: 'done', value: this.#asKeys(read.keys) } : read
@@ -120,6 +120,10 @@ export class RaftTree implements Tree {
     return { kind: 'not-applied', present: read.value.get(key) ?? null, lease: term }
   }
 
+  /**
+   * Renews this member's lease for the leader key or the member key, if the key still has this text. Unless `always` is set, a recent renewal is
+   * reused.
+   */
   async keep({ key, text, session, always }: Held, budget: Budget): Promise<KeepOutcome> {
     const lease = this.#lease
     if (lease === null) return { kind: 'not-held' }
@@ -178,12 +182,12 @@ export class RaftTree implements Tree {
   }
 
   /** @returns the version of what was written; `null`: no branch had its conditions fulfilled */
-  async #transact(branches: readonly Branch[], renews: boolean, budget: Budget): Promise<Transacted> {
+  async #transact(branches: readonly Branch[], renews: boolean, budget: Budget): Promise<TransactOutcome> {
     if (!this.#requestSession) return { kind: 'unknown', reason: 'raft: not started' }
     // The group commits the writes of a member whose own Raft log hangs, but without the lock in its copy that member can no longer read. If it
     // went on renewing its lease, it could keep a lock that it has only just taken, and cannot use.
     const { local } = this.#backend
-    const mustCatchUp = renews && local && local.index < this.#written && !this.#hasLockIn(local)
+    const mustCatchUp = renews && local && local.index < this.#lastWriteIndex && !this.#hasLockIn(local)
     const lag = mustCatchUp ? await local.whenCurrent(budget) : null
     if (lag !== null) return { kind: 'unknown', reason: lag }
     // The time is taken before the request is sent, so that this member never counts on the lease for longer than the Raft group grants it.
@@ -192,7 +196,7 @@ export class RaftTree implements Tree {
     if (outcome.kind === 'unknown') return outcome
     const index = outcome.version
     if (outcome.branch === null) return { kind: 'carried-out', index, version: null, lease: this.#lastRenewal }
-    this.#written = Math.max(this.#written, index)
+    this.#lastWriteIndex = Math.max(this.#lastWriteIndex, index)
     if (renews && (this.#lastRenewal === null || term.sentAt > this.#lastRenewal.sentAt)) this.#lastRenewal = term
     return { kind: 'carried-out', index, version: version(String(index)), lease: renews ? term : null }
   }
@@ -213,11 +217,11 @@ export class RaftTree implements Tree {
       if (!key.startsWith(prefix) || this.#requestSession?.isOwn(session)) return []
       return eventOf(key.slice(prefix.length), { before: before?.value ?? null, after: after?.value ?? null }) ?? []
     })
-    for (const event of new Set(events ?? EVERYTHING)) this.#listener(event)
+    for (const event of new Set(events ?? ALL_EVENTS)) this.#listener(event)
   }
 }
 
-type Transacted =
+type TransactOutcome =
   | {
       readonly kind: 'carried-out'
       readonly index: number

@@ -58,8 +58,8 @@ export interface MirrorDeps {
 const REBUILD_PAUSE_MS = 1000
 
 /**
- * A copy of the whole tree in memory, which is listed once and then kept current by a watch. It is used only while it is known to be
- * current. Whenever that becomes doubtful, `drop` ends the watch and begins again with a listing.
+ * A copy of the cluster's DCS keys in memory, so that a cycle needs no read. It is listed once and then kept current by a watch. It is used only
+ * while it is known to be current. Whenever that becomes doubtful, `drop` ends the watch and begins again with a listing.
  */
 export class Mirror {
   readonly cache = new Cache()
@@ -77,7 +77,7 @@ export class Mirror {
   /** A write was refused after the current listing began, so that listing may be outdated and must not be used. */
   #contradicted = false
   /** A reader was told that the DCS is unreachable, so the listeners get an event when it is reachable again. */
-  #wasAway = false
+  #wasUnreachable = false
   /** Since when the DCS is known to have a newer revision than the copy. */
   #behindSince: Instant | null = null
   #waiting: (() => void)[] = []
@@ -152,10 +152,10 @@ export class Mirror {
     if (!(await this.#whenReady(budget))) return false
     const { clock } = this.#deps
     if (this.#behindSince === null || clock.now() < later(this.#behindSince, patienceMs)) return true
-    const news = await this.#list(budget)
-    if (typeof news === 'string') return false
+    const missed = await this.#list(budget)
+    if (typeof missed === 'string') return false
     this.#behindSince = null
-    if (news > 0) this.drop('it has missed changes')
+    if (missed > 0) this.drop('it has missed changes')
     return true
   }
 
@@ -171,7 +171,7 @@ export class Mirror {
     } finally {
       time.done()
     }
-    this.#wasAway ||= !this.#ready
+    this.#wasUnreachable ||= !this.#ready
     return this.#ready
   }
 
@@ -220,11 +220,11 @@ export class Mirror {
 
   #applyListing(listing: Listing): number {
     const { revision, keys } = listing
-    const news = this.cache.newsIn({ revision, keys: keys.filter(({ key }) => isKnownKey(key)) })
-    const applied = news.map((change) => ({ change, before: this.cache.correct(change) }))
+    const missed = this.cache.newsIn({ revision, keys: keys.filter(({ key }) => isKnownKey(key)) })
+    const applied = missed.map((change) => ({ change, before: this.cache.correct(change) }))
     this.cache.reached(revision)
     this.#notify(applied)
-    return news.length
+    return missed.length
   }
 
   #applyChanges(changes: readonly Change[], complete = changes.at(-1)?.revision): void {
@@ -253,8 +253,8 @@ export class Mirror {
   #becomeReady(): void {
     this.#ready = true
     this.#wake()
-    if (this.#wasAway) this.#deps.notify('connection')
-    this.#wasAway = false
+    if (this.#wasUnreachable) this.#deps.notify('connection')
+    this.#wasUnreachable = false
   }
 
   #wake(): void {

@@ -26,10 +26,12 @@ export class NameClaim {
   readonly #ownSessions = new Set<string | null>()
   /** The addresses that this agent has published, by their text. A reload may change them. */
   readonly #ownAddresses = new Map<string, Addresses>()
+  /** The sessions whose member key this agent has overwritten. */
   readonly #overwritten = new Set<string | null>()
+  /** The version of this agent's last write of the member key. */
   #written: Version | null = null
   /** The DCS has been out of reach since this agent's last write, so its key may have expired and another agent may have taken the name rightly. */
-  #wasAway = false
+  #wasDcsUnreachable = false
   #objection: string | null = null
 
   /** @param session returns this agent's current session */
@@ -79,17 +81,17 @@ export class NameClaim {
     if (before) this.#overwritten.add(before.session)
     this.#written = written.version
     this.#ownSessions.add(written.session)
-    this.#wasAway = false
+    this.#wasDcsUnreachable = false
   }
 
   missedDcs(): void {
-    this.#wasAway = true
+    this.#wasDcsUnreachable = true
   }
 
   #isRival({ data, version: found, session }: Member): boolean {
     if (this.#written === null || isNewer(this.#written, found)) return false
     if (session !== null && this.#ownSessions.has(session)) return false
     if ([...this.#ownAddresses.values()].every((own) => isElsewhere(data, own))) return true
-    return session !== null && (this.#wasAway || this.#overwritten.has(session))
+    return session !== null && (this.#wasDcsUnreachable || this.#overwritten.has(session))
   }
 }

@@ -31,8 +31,8 @@ export interface Parts {
 }
 
 /**
- * The tree of keys on ZooKeeper (spec dcs.md 3.5). The leader key and the member key are ephemeral znodes of this agent's session. Pings keep that
- * session alive only while the agent goes on calling `session.need`, so an agent that hangs loses its keys.
+ * The tree of keys on ZooKeeper. The leader key and the member key are ephemeral znodes of this agent's session. Pings keep that session alive only
+ * while the agent goes on calling `session.need`, so an agent that hangs loses its keys.
  */
 export class ZooKeeperTree implements Tree {
   readonly losesSessions = true
@@ -76,16 +76,21 @@ export class ZooKeeperTree implements Tree {
   }
 
   async readAll(budget: Budget): Promise<StoreOutcome<Keys>> {
-    return this.#latest(budget, async (reader) => asKeys(await reader.all({ groups: true })))
+    return this.#readFromQuorum(budget, async (reader) => asKeys(await reader.all({ groups: true })))
   }
 
   async names(budget: Budget): Promise<StoreOutcome<readonly string[]>> {
     const { base } = this.#parts
-    return this.#latest(budget, async (reader) => (await reader.paths()).map((path) => path.slice(base.length + 1)))
+    return this.#readFromQuorum(budget, async (reader) =>
+      (await reader.paths()).map((path) => path.slice(base.length + 1)),
+    )
   }
 
   /** Reads the state that a quorum has, and repeats the read if the connection is lost. */
-  async #latest<T extends object>(budget: Budget, read: (reader: NodeReader) => Promise<T>): Promise<StoreOutcome<T>> {
+  async #readFromQuorum<T extends object>(
+    budget: Budget,
+    read: (reader: NodeReader) => Promise<T>,
+  ): Promise<StoreOutcome<T>> {
     const { session, base } = this.#parts
     for (;;) {
       const connection = await session.connected(budget, 'persist')
@@ -109,7 +114,10 @@ export class ZooKeeperTree implements Tree {
     }
   }
 
-  /** A live connection is enough to show that the session, and so the member key, still exists. The lock must be confirmed by a quorum. */
+  /**
+   * Renews a key of this agent. For the member key, a live connection is enough to show that the session, and so the key, still exists. The leader
+   * key (`held.always`) must be confirmed by a quorum.
+   */
   async keep(held: Held, budget: Budget): Promise<KeepOutcome> {
     const { session, writer, mirror, clock } = this.#parts
     if (!mirror) return { kind: 'not-held' }

@@ -5,24 +5,25 @@ import { isStoreSilent } from './leader-changes.ts'
 import { duration, stepWords } from './step-words.ts'
 import type { Story, StoryKind } from './story.ts'
 
-/*
- * In a stall a server runs but makes no progress, as on a hung disk. This file tells `matriarchctl why` whether a stall caused a failover,
- * only accompanied one, or is an incident (`Story`) of its own.
+/**
+ * In a stall a server runs but makes no progress, as on a hung disk. For `matriarchctl why`, this file decides from the journal whether a stall
+ * caused a failover, only accompanied one, or is an incident (`Story`) of its own. An incident's `subject` is the member that it is about, and its
+ * `anchor` is its central event.
  */
 
 /** Stalls that begin within this time are one incident, as when a standby's disk hangs and commits wait for that standby. */
-const TOGETHER_MS = 30_000
+const SAME_INCIDENT_MS = 30_000
 /**
  * A stall that ended up to this long before a demotion can still be its cause. Stopping the server ends the stall a moment before the demotion is
  * journalled.
  */
-const ENDED_BY_MS = 2_000
+const CAUSE_GAP_MS = 2_000
 /** These stalls can cost a primary its role. */
 const DISABLING = ['disk_stalled', 'not_responding', 'login_fails', 'unreachable', 'wal_stalled']
 const LOST_ROLE: readonly StoryKind[] = ['failover', 'demotion', 'leaderless']
 
 /** One stall of one member. */
-interface Episode {
+interface StallEpisode {
   readonly began: JournalEvent
   /** `null` if the journal shows no end. */
   readonly ended: JournalEvent | null
@@ -32,8 +33,8 @@ interface Episode {
   readonly sentence: string
 }
 
-function episodesIn(events: readonly JournalEvent[]): readonly Episode[] {
-  return events.flatMap((began, i): Episode[] => {
+function episodesIn(events: readonly JournalEvent[]): readonly StallEpisode[] {
+  return events.flatMap((began, i): StallEpisode[] => {
     const { member, at } = began
     if (isStep(began, 'saw', 'synchronous standby stalled')) {
       const from = at - (numberOf(began.detail.stalledMs) ?? 0)
@@ -71,19 +72,19 @@ function dcsStalls(stories: readonly Story[], events: readonly JournalEvent[]): 
   const runs: [JournalEvent, ...JournalEvent[]][] = []
   for (const event of events.filter(isStoreSilent)) {
     const run = runs.at(-1)
-    if (run && event.at - (run.at(-1)?.at ?? 0) <= TOGETHER_MS) run.push(event)
+    if (run && event.at - (run.at(-1)?.at ?? 0) <= SAME_INCIDENT_MS) run.push(event)
     else runs.push([event])
   }
   const roleLosses = stories.filter(({ kind }) => LOST_ROLE.includes(kind))
   return runs.flatMap((run): Story[] => {
     const [began] = run
     const until = run.at(-1)?.at ?? began.at
-    if (roleLosses.some((story) => story.from <= until + TOGETHER_MS && story.until >= began.at)) return []
+    if (roleLosses.some((story) => story.from <= until + SAME_INCIDENT_MS && story.until >= began.at)) return []
     return [{ ...emptyStory({ began, from: began.at }), until, events: run }]
   })
 }
 
-function isCauseOf({ began, ended, isDisabling }: Episode, story: Story): boolean {
+function isCauseOf({ began, ended, isDisabling }: StallEpisode, story: Story): boolean {
   const { kind, subject, anchor, from } = story
   if (!isDisabling || began.member !== subject || !LOST_ROLE.includes(kind)) return false
   // The stall is the cause only if the primary was demoted or fenced, or a request replaced it. Otherwise its host was lost during the stall.
@@ -96,38 +97,40 @@ function isCauseOf({ began, ended, isDisabling }: Episode, story: Story): boolea
   return (
     (steppedDown || story.request !== null) &&
     began.at <= anchor.at &&
-    (ended === null || ended.at >= from - ENDED_BY_MS)
+    (ended === null || ended.at >= from - CAUSE_GAP_MS)
   )
 }
 
-function accompanies({ from, began }: Episode, story: Story): boolean {
-  if (story.kind === 'stall') return Math.abs(from - story.from) <= TOGETHER_MS
+function accompanies({ from, began }: StallEpisode, story: Story): boolean {
+  if (story.kind === 'stall') return Math.abs(from - story.from) <= SAME_INCIDENT_MS
   if (story.kind === 'bootstrap' || !story.leaders || began.at < story.from) return false
   // A stall of the new primary is another incident.
   return from <= (began.member === story.leaders.before ? story.until : story.anchor.at)
 }
 
-function emptyStory({ began, from }: Pick<Episode, 'began' | 'from'>): Story {
+function emptyStory({ began, from }: Pick<StallEpisode, 'began' | 'from'>): Story {
   const none = { leaders: null, request: null, askedBy: null, isFormerSilent: false, events: [] }
   return { ...none, kind: 'stall', from, until: began.at, subject: began.member, anchor: began }
 }
 
-function withEpisode(story: Story, episode: Episode, events: readonly JournalEvent[]): Story {
+/** Adds the events of a stall, and the agent's responses to it, to an incident. */
+function withEpisode(story: Story, episode: StallEpisode, events: readonly JournalEvent[]): Story {
   const { began, ended } = episode
-  const isOwn = story.kind === 'stall'
-  const lastAt = isOwn ? (ended?.at ?? Number.POSITIVE_INFINITY) + ENDED_BY_MS : story.until
+  const isStallIncident = story.kind === 'stall'
+  const lastAt = isStallIncident ? (ended?.at ?? Number.POSITIVE_INFINITY) + CAUSE_GAP_MS : story.until
   const reactions = events.filter(
     (one) => one.member === began.member && one.at >= began.at && one.at <= lastAt && isReaction(one),
   )
   const merged = [...new Set([...story.events, began, ...reactions, ended ?? began])].sort((a, b) => a.at - b.at)
   return {
     ...story,
-    from: isOwn || isCauseOf(episode, story) ? Math.min(story.from, episode.from) : story.from,
-    until: isOwn ? (merged.at(-1)?.at ?? story.until) : story.until,
+    from: isStallIncident || isCauseOf(episode, story) ? Math.min(story.from, episode.from) : story.from,
+    until: isStallIncident ? (merged.at(-1)?.at ?? story.until) : story.until,
     events: merged,
   }
 }
 
+/** Whether the event is an agent's response to a stall. */
 function isReaction(event: JournalEvent): boolean {
   return (
     isStep(event, 'decided', 'keep stalled primary') ||

@@ -25,7 +25,7 @@ import { endStalledPrimary } from './stalled-primary.ts'
 
 /** A silent standby delays crash recovery by at most this time. */
 const ANSWER_MS = 250
-const LOOK_AGAIN_MS = 1000
+const RECHECK_MS = 1000
 
 /**
  * Replaces a crashed primary if a failover ends the outage sooner than crash recovery. The caller has just renewed the lock, and its
@@ -37,8 +37,8 @@ export async function failOverIfFaster(c: Cycle, since: Instant | null): Promise
   const { postgres, clock } = c
   // A crash loop on a faulty disk is checked here even without fast failover, because if the crashes follow each other quickly, no cycle may
   // ever find the server running.
-  const stalled = crashesOnItsDisk(c.memory) ? await endStalledPrimary(c) : null
-  if (stalled) return stalled
+  const stallResult = crashesOnItsDisk(c.memory) ? await endStalledPrimary(c) : null
+  if (stallResult) return stallResult
   if (postgres.role !== 'primary' || !prefersFailover(c) || postgres.isShuttingDown) return null
   const objection = whyFailoverIsHeldBack(c, failoverBarredForMs(c.view.status.crashFailoverAt, clock.wallMs()) > 0)
   if (objection !== null) {
@@ -56,7 +56,7 @@ export async function failOverIfFaster(c: Cycle, since: Instant | null): Promise
   const because = whyPromotionIsFaster({ control, recoveringMs, successors })
   if (because === null) {
     const leftMs = CRASH_RECOVERY_MS - recoveringMs
-    c.alarm.set(later(clock.now(), leftMs > 0 ? Math.ceil(leftMs) : LOOK_AGAIN_MS))
+    c.alarm.set(later(clock.now(), leftMs > 0 ? Math.ceil(leftMs) : RECHECK_MS))
     return null
   }
   if (!(await recordFailover(c, { crashFailoverAt: Math.floor(clock.wallMs() / 1000) }))) return null
@@ -65,6 +65,7 @@ export async function failOverIfFaster(c: Cycle, since: Instant | null): Promise
   return result('crashed-fail-over')
 }
 
+/** Returns the standbys that could take over now, with their WAL positions. */
 async function fitSuccessors(c: SuccessorSearch): Promise<CrashFacts['successors']> {
   const others = addressesOf(c.view.members.filter(({ name }) => name !== c.name))
   const answers = await askMembers(c, others, ANSWER_MS)

@@ -22,6 +22,7 @@ export function prefersFailover(facts: ClusterFacts & { readonly name: string })
   if (!settings.failsOverOnCrash || settings.paused || settings.primaryRaceBackoffMs > 0) return false
   if (!isSyncActive(facts) || !isSyncLeader(view.sync, name)) return false
   // A pending manual failover may promote an asynchronous member, which would lose commits.
+  // A request without a leader is a manual failover. No request at all gives `undefined`, which passes.
   return pending(view.failover)?.leader !== null
 }
 
@@ -57,6 +58,7 @@ export function whyPromotionIsFaster({ control, recoveringMs, successors }: Cras
   if (!hasCrashed(control) || control.redoLsn === null) return null
   const walBytes = Math.max(...successors.map(({ lsn }) => lsn)) - control.redoLsn
   // A standby replays all that it has received before it is promoted.
+  // So a failover helps only if some successor has no more WAL left to replay than crash recovery has, or just a little.
   if (!successors.some(({ member }) => replayLag(member) <= Math.max(walBytes, CRASH_RECOVERY_BYTES))) return null
   if (walBytes > CRASH_RECOVERY_BYTES) return `crash recovery has ${Math.floor(walBytes / 2 ** 20)} MB of WAL to replay`
   return recoveringMs >= CRASH_RECOVERY_MS ? `crash recovery has not ended after ${Math.round(recoveringMs)} ms` : null

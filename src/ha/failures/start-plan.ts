@@ -1,12 +1,12 @@
 /**
- * A leader whose server is on its way up renews the lock while clients cannot write. Each such wait has a time limit, after which a successor
- * is better than more waiting. Without a successor the wait goes on, because stopping the server would gain nothing.
+ * A leader whose server is starting renews the lock while clients cannot write. This pure rule says how much longer it may wait for that start
+ * before it fails over. Without a successor the wait goes on, because stopping the server would gain nothing.
  */
 import type { InstanceState } from '../../cluster/instance.ts'
 import type { LongActionKind } from '../../cluster/reports/long-action.ts'
 
 export interface SlowStartFacts {
-  /** `null`: no action waits for the starting server any more. */
+  /** The long action that is starting the server; `null`: the server is still starting, but no action waits for it any more. */
   readonly action: LongActionKind | null
   readonly state: InstanceState
   readonly waitedMs: number

@@ -25,11 +25,11 @@ import type { Cycle } from '../world.ts'
  * would exit during the next promotion too.
  */
 export async function yieldToSuccessor(c: Cycle): Promise<CycleResult | null> {
-  const hasNoTime = c.settings.primaryStartTimeoutMs === 0
-  if (!(hasNoTime || c.memory.promotion.failed) || !(await isFailoverPossible(c))) return null
+  const isStartTimeoutZero = c.settings.primaryStartTimeoutMs === 0
+  if (!(isStartTimeoutZero || c.memory.promotion.failed) || !(await isFailoverPossible(c))) return null
   await c.fence.disable()
-  await (hasNoTime ? stepDown(c, 'crashed') : stepAside(c, 'promotion'))
-  return result(hasNoTime ? 'crashed-fail-over' : 'lock-released-promotion')
+  await (isStartTimeoutZero ? stepDown(c, 'crashed') : stepAside(c, 'promotion'))
+  return result(isStartTimeoutZero ? 'crashed-fail-over' : 'lock-released-promotion')
 }
 
 /** Waits for disk space after a promotion has failed on a full disk. Each attempt uses up a timeline ID, so it is repeated only once in `ttl`. */
@@ -48,6 +48,7 @@ type InPlaceScope = WalCheckScope &
   SuccessorSearch &
   Pick<Cycle, 'actions' | 'postgres' | 'sql' | 'identity'>
 
+/** Restarts a crashed primary as a primary, on its old timeline. If it has WAL that its synchronous standbys may lack, it starts read-only first. */
 export async function startInPlace(c: InPlaceScope): Promise<CycleResult | null> {
   const timeoutMs = c.settings.primaryStartTimeoutMs
   if (timeoutMs === 0 || !(await isLastPrimary(c))) return null
@@ -63,6 +64,7 @@ export async function startInPlace(c: InPlaceScope): Promise<CycleResult | null>
 /** Whether this server was the cluster's last primary. This agent's memory, the data directory and the lock must all show that. */
 async function isLastPrimary(c: InPlaceScope): Promise<boolean> {
   const { postgres, dataDirectory } = c
+  // After a planned exchange of roles with its standby cluster (a swap), no server of this cluster may start as a primary.
   if (postgres.state !== 'crashed' || postgres.role !== 'primary' || isDemotedBySwap(c.settings)) return false
   const control = await dataDirectory.controlData(c.signal)
   const endedAsPrimary = hasCrashed(control) || control?.clusterState === 'shut down'

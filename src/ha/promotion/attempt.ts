@@ -19,9 +19,9 @@ export const NO_PROMOTION: Promotion = {
   handedOverAt: null,
 }
 
-type Known = Pick<Memory, 'promotion'>
+type PromotionMemory = Pick<Memory, 'promotion'>
 
-function change(memory: Known, changes: Partial<Promotion>): void {
+function change(memory: PromotionMemory, changes: Partial<Promotion>): void {
   memory.promotion = { ...memory.promotion, ...changes }
 }
 
@@ -29,31 +29,36 @@ function change(memory: Known, changes: Partial<Promotion>): void {
  * Forgets the result of `pre_promote` and any failed promotion, which count only as long as this member keeps the lock. A script that still
  * runs has to be cancelled first.
  */
-export function endAttempt({ memory }: { readonly memory: Known }): void {
+export function endAttempt({ memory }: { readonly memory: PromotionMemory }): void {
   if (memory.promotion.prePromote !== 'running')
     change(memory, { prePromote: 'none', isRequestedInPause: false, failed: false, obstructedAt: null })
 }
 
-export function noteRequestedInPause(memory: Known): void {
+/** This member has won the lock during a pause, as the candidate of a manual failover or switchover. */
+export function noteRequestedInPause(memory: PromotionMemory): void {
   change(memory, { isRequestedInPause: true })
 }
 
-export function notePrePromote(memory: Known, prePromote: Promotion['prePromote']): void {
+export function notePrePromote(memory: PromotionMemory, prePromote: Promotion['prePromote']): void {
   change(memory, { prePromote })
 }
 
-/** @returns when the first obstacle appeared */
-export function noteObstructed(memory: Known, now: Instant): Instant {
+/**
+ * Records that something postpones the promotion.
+ * @returns when the first obstacle appeared
+ */
+export function noteObstructed(memory: PromotionMemory, now: Instant): Instant {
   const obstructedAt = memory.promotion.obstructedAt ?? now
   change(memory, { obstructedAt })
   return obstructedAt
 }
 
-export function noteReserved(memory: Known, reserved: Timeline): void {
+export function noteReserved(memory: PromotionMemory, reserved: Timeline): void {
   change(memory, { reserved, begun: false })
 }
 
-export function noteBegun(memory: Known & Pick<Memory, 'settings'>): void {
+/** PostgreSQL is asked to promote. That uses up the reserved timeline ID and the result of `pre_promote`. */
+export function noteBegun(memory: PromotionMemory & Pick<Memory, 'settings'>): void {
   const isOfThisPause = memory.settings.paused
   change(memory, {
     prePromote: 'none',
@@ -65,18 +70,20 @@ export function noteBegun(memory: Known & Pick<Memory, 'settings'>): void {
   })
 }
 
-export function endPromotionInPause({ memory }: { readonly memory: Known }): void {
+/** Forgets that the promotion began in the current pause. While that is set, standbys may be rewound although the cluster is paused. */
+export function endPromotionInPause({ memory }: { readonly memory: PromotionMemory }): void {
   if (memory.promotion.isOfThisPause) change(memory, { isOfThisPause: false })
 }
 
-export function noteOutcome(memory: Known, failed: boolean): void {
+export function noteOutcome(memory: PromotionMemory, failed: boolean): void {
   change(memory, { failed })
 }
 
-export function noteReplay(memory: Known, replay: PromotionReplay | null): void {
+export function noteReplay(memory: PromotionMemory, replay: PromotionReplay | null): void {
   change(memory, { replay })
 }
 
-export function noteHandover(memory: Known, handedOverAt: Instant): void {
+/** This member gives up a promotion that is stuck. */
+export function noteHandover(memory: PromotionMemory, handedOverAt: Instant): void {
   change(memory, { replay: null, handedOverAt })
 }

@@ -12,7 +12,10 @@ const CHECKPOINT_DELAY_MS = 300
 /** The first commits may wait for this cycle. A control file that is not read in time costs only a needless checkpoint. */
 const CONTROL_FILE_MS = 1000
 
-/** Begins the checkpoint once for each timeline, unless the control file shows that timeline already. */
+/**
+ * Begins the checkpoint once for each timeline, unless the control file shows that timeline already. Its state goes from `running` to `written`,
+ * and in the next cycle to `announced`, which the member key publishes to the other members.
+ */
 export async function checkpointAfterPromotion(
   c: Pick<Cycle, 'memory' | 'clock' | 'signal' | 'dataDirectory' | 'postgres' | 'sql' | 'wake'>,
 ): Promise<void> {
@@ -25,14 +28,14 @@ export async function checkpointAfterPromotion(
     return
   }
   const control = await withBudget(clock, CONTROL_FILE_MS, c.signal, ({ signal }) => dataDirectory.controlData(signal))
-  const isThere = control?.checkpointTimeline === timeline
-  const own = { timeline, state: isThere ? 'announced' : 'running' } as const
-  memory.checkpoint = own
-  if (isThere) return
+  const isAlreadyWritten = control?.checkpointTimeline === timeline
+  const checkpoint = { timeline, state: isAlreadyWritten ? 'announced' : 'running' } as const
+  memory.checkpoint = checkpoint
+  if (isAlreadyWritten) return
   const forever = new AbortController().signal
   void clock.sleep(CHECKPOINT_DELAY_MS, forever).then(async () => {
     const isDone = c.postgres.role === 'primary' && (await sql.checkpoint(forever)) === 'done'
-    if (memory.checkpoint === own) memory.checkpoint = isDone ? { timeline, state: 'written' } : null
+    if (memory.checkpoint === checkpoint) memory.checkpoint = isDone ? { timeline, state: 'written' } : null
     if (isDone) c.wake()
   })
 }

@@ -26,9 +26,9 @@ export const NOT_OUTDATED: OutdatedServer = { outage: null, isAsking: false, res
  * How long the upstream must accept the agent's test logins before the restart. This is longer than `wal_retrieve_retry_interval` (5 s), so that a
  * standby whose two versions fit each other connects by itself.
  */
-const PATIENCE_MS = 6000
-/** The patience with a standby that still replays, perhaps from the archive, or whose leader may need its vote for the promotion. */
-const LONG_PATIENCE_MS = 60_000
+const RESTART_AFTER_MS = 6000
+/** The same time for a standby that still replays, perhaps from the archive, or whose leader may need its vote for the promotion. */
+const LATEST_RESTART_AFTER_MS = 60_000
 const TEST_LOGIN = { everyMs: 2000, maxMs: 10_000 }
 /** An accepted login says nothing about the upstream after this time. */
 const FRESH_MS = 5000
@@ -105,6 +105,7 @@ function hasAddress(upstream: Upstream): boolean {
   return upstream.kind === 'member' || upstream.standbyCluster.host !== null || upstream.standbyCluster.port !== null
 }
 
+/** Continues the record of the time without streaming, or begins a new one for another upstream. `stillSince` is when the WAL position last moved. */
 function nextOutage(
   known: StreamOutage | null,
   upstream: string,
@@ -120,7 +121,7 @@ function isRestartDue({ accepted, stillSince }: StreamOutage, hasVotes: boolean,
   if (!accepted || elapsedMs(accepted.last, now) > FRESH_MS) return false
   const acceptedMs = elapsedMs(accepted.since, accepted.last)
   const stuckMs = Math.min(acceptedMs, elapsedMs(stillSince, accepted.last))
-  return acceptedMs >= LONG_PATIENCE_MS || (hasVotes && stuckMs >= PATIENCE_MS)
+  return acceptedMs >= LATEST_RESTART_AFTER_MS || (hasVotes && stuckMs >= RESTART_AFTER_MS)
 }
 
 /** The login runs beside the cycle, because the upstream may be a lost host, and this member has to vote meanwhile. */
@@ -135,13 +136,13 @@ function tryLoginIfDue(c: Scope, upstream: Upstream, { nextTrialAt }: StreamOuta
     const isSame = outage?.upstream === upstreamName(upstream)
     change(memory, {
       isAsking: false,
-      outage: isSame ? afterTrial(outage, typeof answer !== 'string', askedAt, clock.now()) : outage,
+      outage: isSame ? afterTestLogin(outage, typeof answer !== 'string', askedAt, clock.now()) : outage,
     })
     c.wake()
   })
 }
 
-function afterTrial(outage: StreamOutage, isAccepted: boolean, askedAt: Instant, now: Instant): StreamOutage {
+function afterTestLogin(outage: StreamOutage, isAccepted: boolean, askedAt: Instant, now: Instant): StreamOutage {
   const { accepted, failures } = outage
   if (!isAccepted) {
     const pauseMs = backoff(TEST_LOGIN.everyMs, TEST_LOGIN.maxMs, failures)

@@ -20,17 +20,24 @@ export async function isStuckAtFork(
 ): Promise<boolean> {
   const { memory, dataDirectory } = c
   const { history } = c.view
-  const [own, wanted] = [memory.position.timeline, clusterTimeline(history)]
-  if (c.settings.paused || own === null || wanted <= own + 1 || wanted === memory.divergence.restartedFor) return false
+  const [ownTimeline, leaderTimeline] = [memory.position.timeline, clusterTimeline(history)]
+  if (
+    c.settings.paused ||
+    ownTimeline === null ||
+    leaderTimeline <= ownTimeline + 1 ||
+    leaderTimeline === memory.divergence.restartedFor
+  )
+    return false
   const seen = await observation(c)
   if (!seen?.inRecovery || streamedTimeline(seen) !== null || seen.replayDelayed || seen.replayPaused) return false
   const fork = seen.replayedLsn
-  if (sharedWalEnd(history, own, lsn(fork + 1)) !== fork) return false
+  // Only a standby that has replayed exactly up to the fork is concerned. The two checks after this one are the header's two cases, in order.
+  if (sharedWalEnd(history, ownTimeline, lsn(fork + 1)) !== fork) return false
   if (seen.receivedLsn > fork) return true
-  for (let other = own + 1; other < wanted; other++) {
+  for (let other = ownTimeline + 1; other < leaderTimeline; other++) {
     const target = await dataDirectory.timelineHistory(timeline(other))
-    const left = target?.switches.find((line) => line.timeline === own)
-    if (left && (left.switchpoint > fork || isPassedOver(history, other))) return true
+    const ownTimelineEnd = target?.switches.find((line) => line.timeline === ownTimeline)
+    if (ownTimelineEnd && (ownTimelineEnd.switchpoint > fork || isPassedOver(history, other))) return true
   }
   return false
 }

@@ -18,7 +18,8 @@ export interface ConnectionFacts {
 }
 
 /**
- * Without an address to connect to, the agent disconnects the standby, unless its present upstream can do no harm.
+ * If the DCS names no upstream with an address, the agent disconnects the standby. There are three exceptions: in a pause the DBA chooses the
+ * upstream, a standby cluster confirms no commits, and a primary that belongs to no member may be the only one.
  * @returns why the connection stays as it is; `null`: it is reconciled with `upstream`
  */
 export function whyKeepConnection(
@@ -41,11 +42,14 @@ export interface HistoryFacts {
   readonly mayHaveForked: boolean
 }
 
-/** `isAstray` makes a comparison of timeline histories due. `isAheadOfDcs`: the standby only seems ahead because the leader's key is outdated. */
+/**
+ * Judges from the timelines whether a standby may have diverged from its leader. If so (`isAstray`), the timeline histories have to be compared.
+ * `isAheadOfDcs`: the standby streams on a later timeline than the leader's key shows, so that key is merely outdated.
+ */
 export function signsOfDivergence(f: HistoryFacts): RunningStandby {
-  const lead = f.timeline === null || f.leaderTimeline === null ? 0 : f.timeline - f.leaderTimeline
-  const isAheadOfDcs = lead > 0 && f.isStreaming
+  const timelinesAhead = f.timeline === null || f.leaderTimeline === null ? 0 : f.timeline - f.leaderTimeline
+  const isAheadOfDcs = timelinesAhead > 0 && f.isStreaming
   // Another timeline than the leader's is normal until the standby has the right upstream.
-  const isAstray = f.mayHaveForked || (!f.isTurning && lead !== 0 && !isAheadOfDcs)
+  const isAstray = f.mayHaveForked || (!f.isTurning && timelinesAhead !== 0 && !isAheadOfDcs)
   return { isTurning: f.isTurning, isAstray, isAheadOfDcs }
 }

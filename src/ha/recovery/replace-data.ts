@@ -1,4 +1,7 @@
-/* Each way in which a member gives its data up, and what is saved of them first (docs/data-safety.md). */
+/**
+ * The ways in which a member replaces its data with a new copy, as for `reinit` or where a rewind is impossible. The old data may hold the only
+ * copy of some commits. So the source is checked first, diverged WAL is saved, and the data are set aside where needed (docs/data-safety.md).
+ */
 
 import { leaderMember } from '../../cluster/keys/view.ts'
 import { longAction } from '../../cluster/reports/long-action.ts'
@@ -39,6 +42,8 @@ export async function replaceData(
 ): Promise<Replacement> {
   const obstacle = await obstacleToCopy(ha, source, { basebackupOnly }, signal)
   if (obstacle !== null) return { kind: 'obstacle', reason: obstacle }
+  // The fate of the old data is `replaced` (set aside until the new copy streams), `kept` (set aside for good) or `overwritten`, unless the copy is
+  // `refused`.
   const fate = await fateOfOldData(ha, source, { basebackupOnly, keepsOldData }, signal)
   if (signal.aborted || (fate.kind === 'refused' && isReplaced(ha, source))) return { kind: 'called off' }
   if (fate.kind === 'refused') return fate
@@ -46,21 +51,24 @@ export async function replaceData(
   if (keepsOldData && fate.kind !== 'kept') return { kind: 'obstacle', reason: 'the old data cannot be set aside' }
   // `fateOfOldData` may test the source with a whole base backup. That test and the saving of WAL below can take long, so the source is asked again
   // after each.
-  const lostSource = async (): Promise<string | null> =>
+  const sourceObstacle = async (): Promise<string | null> =>
     fate.kind === 'overwritten' ? obstacleToCopy(ha, source, { basebackupOnly, destroysData: true }, signal) : null
-  const beforeStop = await lostSource()
+  const beforeStop = await sourceObstacle()
   if (beforeStop !== null) return { kind: 'obstacle', reason: beforeStop }
   if (isStillDue && (!(await isStillDue()) || signal.aborted)) return { kind: 'called off' }
   const stop = { mode: 'immediate', checkpoint: false, limitMs: ha.memory.settings.retryTimeoutMs } as const
   // A repair of a divergence must not stop a server that has been promoted since the divergence was found. `reinit` still stops a primary that has
   // no lock, because only standbys are checked for divergence.
-  const end = await ha.lifecycle.stop({ ...stop, unlessPromoted: ha.memory.divergence.finding !== null }, signal)
-  if (end !== 'stopped') return { kind: 'obstacle', reason: 'PostgreSQL did not stop' }
+  const stopOutcome = await ha.lifecycle.stop(
+    { ...stop, unlessPromoted: ha.memory.divergence.finding !== null },
+    signal,
+  )
+  if (stopOutcome !== 'stopped') return { kind: 'obstacle', reason: 'PostgreSQL did not stop' }
   // The diverged WAL is judged against the leader, because the source of the copy may be a replica that is still on the old timeline.
   const member = ha.memory.store.view && leaderMember(ha.memory.store.view)
   const leader: Upstream = member ? { kind: 'member', member } : source
   await saveDivergedWal(ha, leader, 'new copy', signal)
-  const beforeCopy = await lostSource()
+  const beforeCopy = await sourceObstacle()
   if (signal.aborted) return { kind: 'called off' }
   if (beforeCopy !== null) return { kind: 'obstacle', reason: beforeCopy }
   if (fate.kind !== 'overwritten') await ha.copies.setOldDataAside(fate.kind, leader, signal)
@@ -85,7 +93,7 @@ export async function replaceSuspectData(
   return beginOrBusy(c, action, result('action-in-progress', action.text), async (signal) => {
     const outcome = await replaceData(c, source, signal, { keepsOldData: true })
     if ('reason' in outcome) {
-      keepData(c, outcome.reason)
+      reportDataKept(c, outcome.reason)
       noteFailedRepair(memory, outcome.reason, clock.now())
     } else if (outcome.kind === 'copied' && (await c.recovery.suspectFile(signal)) !== null)
       // Even the new copy has a file that looks left over from a crash, so a replica method has delivered a cold backup. Repeating that would
@@ -95,30 +103,38 @@ export async function replaceSuspectData(
   })
 }
 
-/** Makes room for the copy that the next cycle takes, because the setting `by` permits that. */
-export async function discardData(c: ReplaceScope, source: Upstream, by: string, signal: AbortSignal): Promise<void> {
+/** Makes room for the copy that the next cycle takes, because the setting `permittedBy` permits that. */
+export async function discardData(
+  c: ReplaceScope,
+  source: Upstream,
+  permittedBy: string,
+  signal: AbortSignal,
+): Promise<void> {
   const fate = await fateOfOldData(c, source, {}, signal)
   const refuse = (reason: string): void => {
-    keepData(c, reason)
+    reportDataKept(c, reason)
     noteFailedRepair(c.memory, reason, c.clock.now())
   }
   if (fate.kind === 'refused') return refuse(fate.reason)
-  await saveDivergedWal(c, source, by, signal)
+  await saveDivergedWal(c, source, permittedBy, signal)
   const obstacle = fate.kind === 'overwritten' ? await obstacleToCopy(c, source, { destroysData: true }, signal) : null
   if (obstacle !== null) return refuse(obstacle)
-  c.log.warning(`${by} is set, so these data make way for a new copy`)
-  noteLoss(c, by)
+  c.log.warning(`${permittedBy} is set, so these data make way for a new copy`)
+  noteLoss(c, permittedBy)
   await (fate.kind === 'overwritten' ? c.dataDirectory.remove() : c.copies.setOldDataAside(fate.kind, source, signal))
   forgetDivergence(c.memory)
 }
 
-function keepData(ha: Pick<Ha, 'memory' | 'journal' | 'log'>, because: string): void {
+function reportDataKept(ha: Pick<Ha, 'memory' | 'journal' | 'log'>, because: string): void {
   ha.log.error(`Keeping the data directory: ${because}`)
   did(ha, 'keep the data', { because })
   noteObstacle(ha.memory, because)
 }
 
-/** A new copy for `reinit`, or for data that have left the leader's history. */
+/**
+ * Makes a new copy for `reinit`, or for data that have left the leader's history.
+ * @returns whether no backoff is needed: the copy has succeeded, or its source is no longer the primary
+ */
 export async function reinitializeFrom(
   ha: ReplaceScope,
   source: Upstream,
@@ -126,15 +142,15 @@ export async function reinitializeFrom(
   basebackupOnly = false,
 ): Promise<boolean> {
   const outcome = await replaceData(ha, source, signal, { basebackupOnly })
-  if ('reason' in outcome) keepData(ha, outcome.reason)
+  if ('reason' in outcome) reportDataKept(ha, outcome.reason)
   if (outcome.kind === 'refused') noteRefusedCopy(ha.memory, outcome.reason, ha.clock.now())
   return outcome.kind === 'copied' || isReplaced(ha, source)
 }
 
 /** Journals which WAL is about to be discarded, and by which step. */
-export function noteLoss(c: Pick<Ha, 'memory' | 'journal'>, by: string): void {
+export function noteLoss(c: Pick<Ha, 'memory' | 'journal'>, permittedBy: string): void {
   const loss = c.memory.divergence.finding?.loss
-  if (loss) did(c, 'throw away WAL', { ...loss, by })
+  if (loss) did(c, 'throw away WAL', { ...loss, by: permittedBy })
 }
 
 /**
@@ -145,7 +161,7 @@ export function noteLoss(c: Pick<Ha, 'memory' | 'journal'>, by: string): void {
 export async function saveDivergedWal(
   ha: Pick<Ha, 'memory' | 'recovery' | 'journal' | 'log'>,
   leader: Upstream,
-  by: string,
+  permittedBy: string,
   signal: AbortSignal,
   isUnreplayed = false,
 ): Promise<void> {
@@ -153,7 +169,7 @@ export async function saveDivergedWal(
   const found = finding?.name === upstreamName(leader) ? finding : null
   const known = { knownFork: found?.fork ?? null, numberUsedTwice: found?.numberUsedTwice ?? false }
   const report = await ha.recovery.saveDivergedWal(
-    { leader, by, ...known, ...(isUnreplayed && { isUnreplayed }) },
+    { leader, by: permittedBy, ...known, ...(isUnreplayed && { isUnreplayed }) },
     signal,
   )
   if (!report) return

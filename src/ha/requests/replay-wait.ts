@@ -10,12 +10,12 @@ import type { Cycle } from '../world.ts'
 
 /** A standby replays this much WAL within milliseconds. */
 const SMALL_LAG_BYTES = 1024 * 1024
-const LOOK_MS = 100
+const POLL_MS = 100
 /**
  * The wait ends when the lag has not shrunk for this long. A replay that is paused, delayed or slower than the primary does not catch up by
  * waiting.
  */
-const NO_GAIN_MS = 1000
+const NO_PROGRESS_MS = 1000
 
 /**
  * Waits while the candidates' replay lag shrinks, for at most `retry_timeout`. Only time is at stake: the switchover follows in any case.
@@ -26,18 +26,22 @@ export async function awaitReplay(
 ): Promise<void> {
   const { clock, signal } = c
   const candidates = successorCandidates(handoverQuestion(c)).map(({ name }) => name)
-  let least = replayLag(first, candidates)
-  if (least <= SMALL_LAG_BYTES) return
-  c.log.info(`switchover: waiting for the candidate to replay ${least} bytes of WAL`)
+  let lowestLag = replayLag(first, candidates)
+  if (lowestLag <= SMALL_LAG_BYTES) return
+  c.log.info(`switchover: waiting for the candidate to replay ${lowestLag} bytes of WAL`)
   const deadline = later(clock.now(), c.settings.retryTimeoutMs)
-  let gainedAt = clock.now()
-  while (least > SMALL_LAG_BYTES && clock.now() < deadline && elapsedMs(gainedAt, clock.now()) < NO_GAIN_MS) {
-    await clock.sleep(LOOK_MS, signal)
+  let lagShrankAt = clock.now()
+  while (
+    lowestLag > SMALL_LAG_BYTES &&
+    clock.now() < deadline &&
+    elapsedMs(lagShrankAt, clock.now()) < NO_PROGRESS_MS
+  ) {
+    await clock.sleep(POLL_MS, signal)
     if (signal.aborted) return
     const seen = await c.sql.look(signal)
     if (seen.kind !== 'observed') return
     const lag = replayLag(seen.observation, candidates)
-    if (lag < least) [least, gainedAt] = [lag, clock.now()]
+    if (lag < lowestLag) [lowestLag, lagShrankAt] = [lag, clock.now()]
   }
 }
 

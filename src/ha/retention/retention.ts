@@ -21,10 +21,12 @@ export function retainedSlots(
   const ttlMs = c.settings.memberSlotsTtlMs
   const own = isNostream(c.identity().tags) ? [] : [c.name]
   const present = [...own, ...view.members.filter(streams).map(({ name }) => name)].map((name) => slotName(name))
-  const inUse = present.filter((name) => existing.includes(name) && !isPermanentPhysical(c, name))
+  const slotsInUse = present.filter((name) => existing.includes(name) && !isPermanentPhysical(c, name))
   const asOfNow = (names: readonly string[]): [string, Instant][] => names.map((name) => [name, now])
+  // After a read of the DCS that may be outdated, the slots that were listed before it are retained too.
   const listed = [...view.status.retainSlots, ...retainedBeforeDoubt(memory.store)]
-  const lastSeen = [...new Map([...asOfNow(listed), ...memory.slotsSeen, ...asOfNow(inUse)])]
+  // Later entries win: a slot in use counts as seen now, and a listed slot only if this agent has no time for it yet.
+  const lastSeen = [...new Map([...asOfNow(listed), ...memory.slotsSeen, ...asOfNow(slotsInUse)])]
   const removed = removedSlots(c).filter((name) => !present.includes(name))
   const retained = lastSeen
     .filter(([name, at]) => elapsedMs(at, now) < ttlMs && !removed.includes(name))

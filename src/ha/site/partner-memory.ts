@@ -1,4 +1,7 @@
-/** The one writer of `memory.partner`. watch.ts decides its field `watch`, and inquiry.ts all others. */
+/**
+ * The one writer of `memory.partner`, which holds what this member knows about the cluster in its other site (`partner_site`). watch.ts decides the
+ * field `watch`, and inquiry.ts all others.
+ */
 import type { Memory } from '../memory.ts'
 import type { Partner } from '../state/partner.ts'
 

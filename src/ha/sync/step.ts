@@ -32,29 +32,32 @@ const POLL_MAX_MS = 500
 /** Reconciles the `sync` key and `synchronous_standby_names` with the standbys that stream, once in each cycle of the leader. */
 export async function syncStep(c: SyncScope & Pick<Cycle, 'alarm' | 'problems'>): Promise<void> {
   const mode = syncMode(c.settings)
-  if (mode === 'off') return disable(c)
+  if (mode === 'off') return disableSyncMode(c)
+  // Standbys leave the `sync` key first if commits may have been acknowledged without them: during an override by ALTER SYSTEM, or by a client that
+  // is no member. If that write fails, the next cycle tries again.
   if (!(await revokeAfterOverride(c)) || !(await excludeForeignSenders(c))) return
   await watchStandbys(c)
   const seen = await observeSync(c)
   if (!seen) return
   // The placeholder is a name that no standby has, so that every commit waits.
-  const isHeld = seen.text.includes(STRICT_PLACEHOLDER)
+  const hasPlaceholder = seen.text.includes(STRICT_PLACEHOLDER)
   // The placeholder stays until the promotion has ended. Only then is the fork of the new timeline known, and so which standbys may lack the WAL
   // just after the fork (torn-fork.ts).
-  if (seen.inRecovery && isHeld) return
-  const isAlone = seen.goal.count === 0
+  if (seen.inRecovery && hasPlaceholder) return
+  const wantsNoStandby = seen.goal.count === 0
   const waitedMs = awaitedMs(c)
-  if (!seen.inRecovery && (!isAlone || waitedMs >= c.settings.retryTimeoutMs)) noteAwaited(c.memory, null)
+  // A new primary makes commits wait for standbys that have not connected yet. That ends when it has a standby, or after `retry_timeout`.
+  if (!seen.inRecovery && (!wantsNoStandby || waitedMs >= c.settings.retryTimeoutMs)) noteAwaited(c.memory, null)
   const policy = policyOf(c)
-  const ignoresReloads = c.clock.now() >= (watchReload(c, seen.text) ?? Number.POSITIVE_INFINITY)
-  const isCatchingUp = await reconcile(c, policy, ignoresReloads ? NO_STANDBYS : seen.goal)
-  const after = isHeld && !ignoresReloads ? await observation(c) : null
-  const givesUpAt = after && watchReload(c, after.synchronousStandbyNames)
+  const hasReloadTimedOut = c.clock.now() >= (reloadDeadline(c, seen.text) ?? Number.POSITIVE_INFINITY)
+  const isCatchingUp = await reconcile(c, policy, hasReloadTimedOut ? NO_STANDBYS : seen.goal)
+  const after = hasPlaceholder && !hasReloadTimedOut ? await observation(c) : null
+  const givesUpAt = after && reloadDeadline(c, after.synchronousStandbyNames)
   if (givesUpAt !== null) c.alarm.set(givesUpAt)
-  await reportDelayedCommits(c, policy.isStrict && isAlone)
+  await reportDelayedCommits(c, policy.isStrict && wantsNoStandby)
   // The agent polls, because no event says that a standby has begun to stream or has caught up, and commits may be blocked until that standby is in
   // `synchronous_standby_names`.
-  const mayVoterReturn = isAlone && isHeld && c.view.sync.voters.length > 0 && c.view.members.length > 1
+  const mayVoterReturn = wantsNoStandby && hasPlaceholder && c.view.sync.voters.length > 0 && c.view.members.length > 1
   if (policy.awaitsStandbys) c.alarm.set(later(c.clock.now(), Math.min(POLL_MS + waitedMs / 4, POLL_MAX_MS)))
   else if (isCatchingUp || mayVoterReturn) c.alarm.set(later(c.clock.now(), CATCH_UP_MS))
 }
@@ -65,8 +68,8 @@ export async function syncStep(c: SyncScope & Pick<Cycle, 'alarm' | 'problems'>)
  * the standbys would have to leave the `sync` key. That time counts from this agent's own request, because another agent may have promoted the server.
  * @returns when this primary gives up its standbys; `null`: no reload is outstanding, or strict mode forbids that
  */
-function watchReload({ memory, settings, clock, view }: SyncScope, shown: string): Instant | null {
-  const isIgnored = shown === STRICT_PLACEHOLDER && (memory.sync.requested ?? shown) !== shown
+function reloadDeadline({ memory, settings, clock, view }: SyncScope, liveNames: string): Instant | null {
+  const isIgnored = liveNames === STRICT_PLACEHOLDER && (memory.sync.requested ?? liveNames) !== liveNames
   const ignoredSince = isIgnored ? (memory.sync.ignoredSince ?? clock.now()) : null
   noteSync(memory, { ignoredSince })
   if (ignoredSince === null || minimumSync(settings) > 0) return null
@@ -94,9 +97,9 @@ function awaitedMs({ memory, postgres, clock }: SyncScope): number {
 
 /** Warns once that strict mode blocks commits. Outside tools match the warning, so its wording must stay. */
 async function reportDelayedCommits(c: SyncScope, areDelayed: boolean): Promise<void> {
-  const isNews = areDelayed && !c.memory.sync.strictWarned
+  const isFirstTime = areDelayed && !c.memory.sync.strictWarned
   noteSync(c.memory, { strictWarned: areDelayed })
-  if (!isNews) return
+  if (!isFirstTime) return
   const text = (await observation(c))?.synchronousStandbyNames
   const kept = text && !text.includes(STRICT_PLACEHOLDER) ? `synchronous_standby_names stays "${text}". ` : ''
   c.log.warning(
@@ -105,6 +108,10 @@ async function reportDelayedCommits(c: SyncScope, areDelayed: boolean): Promise<
 }
 
 type Promoting = SyncScope & Pick<Cycle, 'recovery'>
+/**
+ * `refused`: the `sync` key could not be written. `not enforced`: it is not proven yet that commits will wait for standbys, so the promotion has to
+ * wait.
+ */
 type Preparation = 'ready' | 'refused' | 'not enforced'
 
 /**
@@ -113,29 +120,30 @@ type Preparation = 'ready' | 'refused' | 'not enforced'
  */
 export async function prepareSyncForPromotion(c: Promoting): Promise<Preparation> {
   if (syncMode(c.settings) === 'off') {
-    await disable(c)
+    await disableSyncMode(c)
     return 'ready'
   }
   const policy = policyOf(c)
   const { isQuorum, isStrict } = policy
   const { sync } = c.view
-  const own = trustedKey(c)
-  const before = isSyncLeader(sync, c.name) ? { ...sync, voters: own.voters.names(), quorum: own.quorum } : sync
+  const trusted = trustedKey(c)
+  const before = isSyncLeader(sync, c.name) ? { ...sync, voters: trusted.voters.names(), quorum: trusted.quorum } : sync
   const { key, setting } = planPromotion(policy, before, c.name)
   // This is the leader's wait for its standbys (admission/catch-up.ts). The wait for the checkpointer below counts from its start.
   const wait = waitOf(c)
   // Without strict mode a promotion waits at most `primary_start_timeout` for the checkpointer. Its commits then have one copy until the checkpointer
   // has read `synchronous_standby_names`.
   const isPatient = isStrict || elapsedMs(wait.since, c.clock.now()) < c.settings.primaryStartTimeoutMs
-  const isRequired = isPatient && needsProofToPromote(c, await observation(c))
-  const isWritten = isQuorum && isStored(c, own) && isStored(c, key)
+  const isProofRequired = isPatient && needsProofToPromote(c, await observation(c))
+  const isWritten = isQuorum && isStored(c, trusted) && isStored(c, key)
   if (!isWritten && (await writeSync(c, c.name, key.voters, key.quorum)) !== 'done') return 'refused'
   const isTorn = setting.count > 0 && (await mayEndInTornRecord(c))
-  const needsProof = setting.count > 0 && !isEnforcing(c, await observation(c))
+  const isNotEnforcedYet = setting.count > 0 && !isEnforcing(c, await observation(c))
   c.configuration.expectStandbys(setting.count > 0)
+  // If the WAL may end in an incomplete record, the placeholder makes every commit wait until the fork of the new timeline is known.
   await requestNames(c, isTorn ? { names: new NameSet(), count: 1 } : setting)
-  if (!needsProof || (await awaitEnforcement(c, isRequired))) return 'ready'
-  if (isRequired) {
+  if (!isNotEnforcedYet || (await awaitEnforcement(c, isProofRequired))) return 'ready'
+  if (isProofRequired) {
     noteCatchUp(c.memory, wait)
     return 'not enforced'
   }
@@ -154,7 +162,7 @@ export async function forgetPromises(c: KeyWriter & Pick<Cycle, 'log'>): Promise
   c.log.info('Deleted the sync key of the time before this was a standby cluster')
 }
 
-async function disable(c: KeyWriter & Pick<Cycle, 'configuration' | 'log'>): Promise<void> {
+async function disableSyncMode(c: KeyWriter & Pick<Cycle, 'configuration' | 'log'>): Promise<void> {
   if (c.view.sync.leader === null) return resetNames(c, 'release commits')
   if ((await deleteSync(c)) !== 'done') return
   await resetNames(c, 'release commits')

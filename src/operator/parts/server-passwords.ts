@@ -22,6 +22,7 @@ const NOT_IMPLEMENTED = 501
 export interface PasswordTask {
   readonly leader: ReachablePod
   readonly agent: MatriarchClient | undefined
+  /** The passwords that the operator last wrote, from the Secret `NAME.applied`. */
   readonly before: AppliedPasswords | null
   readonly wanted: SystemPasswords
   /**
@@ -41,8 +42,12 @@ export interface PasswordCheck {
   readonly isChecked: boolean
 }
 
-const NO_HELP = "the role's VALID UNTIL may have expired, or the pod has started with another password"
+const STILL_REFUSED_HINT = "the role's VALID UNTIL may have expired, or the pod has started with another password"
 
+/**
+ * Logs in to the leader and sets the passwords that differ. If the login is refused and `mayRepair` is set, it asks the agent to set the
+ * superuser's password, and tries once more.
+ */
 export async function keepServerPasswords(
   scope: ReconcileScope,
   task: PasswordTask,
@@ -59,15 +64,16 @@ export async function keepServerPasswords(
   let isChecked = false
   const failure = await recent.unlessDone(`${manifest.uid} system passwords`, input, async () => {
     try {
-      const first = await attempt(scope, task)
+      const first = await loginAndSetPasswords(scope, task)
       if (first.kind === 'refused' && !mayRepair) return cannotSet(first.refusal)
-      const obstacle = first.kind === 'refused' ? await askAgent(scope, task) : null
-      const last = first.kind === 'refused' && obstacle === null ? await attempt(scope, task) : first
+      const obstacle = first.kind === 'refused' ? await askAgentToSetPassword(scope, task) : null
+      const last = first.kind === 'refused' && obstacle === null ? await loginAndSetPasswords(scope, task) : first
       if (last.kind === 'refused') {
         const lockout = { namespace, pod: leader.name, superuser, secret, refusal: last.refusal }
-        return lockoutText({ ...lockout, obstacle: obstacle ?? NO_HELP })
+        return lockoutText({ ...lockout, obstacle: obstacle ?? STILL_REFUSED_HINT })
       }
       isChecked = true
+      // An event names the users whose password had to be restored. A change that the user has asked for by editing a Secret is not one.
       const restored = first.kind === 'refused' ? [superuser, ...last.users] : isEdited ? [] : last.users
       if (restored.length > 0) await report.note(passwordsRestoredEvent([...new Set(restored)]), budget)
       return null
@@ -80,21 +86,21 @@ export async function keepServerPasswords(
   return { failure, isChecked }
 }
 
-type Attempt =
+type LoginAttempt =
   /** `users` have got another password. */
   { readonly kind: 'set'; readonly users: readonly string[] } | { readonly kind: 'refused'; readonly refusal: string }
 
 /** @throws for every failure but a wrong password */
-function attempt(scope: ReconcileScope, task: PasswordTask): Promise<Attempt> {
+function loginAndSetPasswords(scope: ReconcileScope, task: PasswordTask): Promise<LoginAttempt> {
   const { leader, before, wanted } = task
   const candidates = [wanted.superuser, before?.superuser ?? '', before?.previousSuperuser ?? '']
   return withLeader(scope, leader, new Map(), (access) =>
-    loggedIn(access, candidates, (client) => setAll(client, scope, task)),
+    withFirstValidPassword(access, candidates, (client) => setChangedPasswords(client, scope, task)),
   )
 }
 
 /** An agent that has set the password is not asked again for a minute, since it would set the same one. @returns why it has not set it */
-function askAgent(
+function askAgentToSetPassword(
   { manifest, recent, budget }: ReconcileScope,
   { leader, agent }: PasswordTask,
 ): Promise<string | null> {
@@ -111,7 +117,7 @@ function askAgent(
 }
 
 /** @returns the users whose passwords have changed */
-async function setAll(
+async function setChangedPasswords(
   client: Client,
   { manifest, settings }: ReconcileScope,
   { wanted, isEdited, areRefused }: PasswordTask,
@@ -140,11 +146,11 @@ async function setAll(
 }
 
 /** Logs in with the first of the passwords that the server accepts. */
-async function loggedIn(
+async function withFirstValidPassword(
   access: Access,
   candidates: readonly string[],
   work: (client: Client) => Promise<readonly string[]>,
-): Promise<Attempt> {
+): Promise<LoginAttempt> {
   const [password = '', ...others] = new Set(candidates.filter(Boolean))
   try {
     return {
@@ -153,6 +159,8 @@ async function loggedIn(
     }
   } catch (error) {
     if ((error as { code?: unknown }).code !== INVALID_PASSWORD) throw error
-    return others.length === 0 ? { kind: 'refused', refusal: errorText(error) } : loggedIn(access, others, work)
+    return others.length === 0
+      ? { kind: 'refused', refusal: errorText(error) }
+      : withFirstValidPassword(access, others, work)
   }
 }

@@ -2,8 +2,8 @@
  * Before a new copy, a member's old data are set aside, and they are normally deleted once the copy works. But a copy can take hours, and the leader
  * may be replaced meanwhile by a member that has less WAL than the data that were set aside.
  *
- * Invariant: the leader's WAL position is noted in the old data after their server has stopped, and they are deleted only if the leader of that later
- * moment has all WAL up to that position.
+ * Invariant: the leader's WAL position is recorded in the old data after their server has stopped. The old data are deleted only if the member that
+ * leads at the time of the deletion has all WAL up to that position.
  */
 import { rm } from 'node:fs/promises'
 import { join } from 'node:path'
@@ -18,17 +18,19 @@ export interface LeaderPosition {
   readonly lsn: Lsn
 }
 
-const noteIn = (dataDir: string): string => join(dataDir, 'matriarch.leader-position')
+const recordPath = (dataDir: string): string => join(dataDir, 'matriarch.leader-position')
 
 /** Records the position in the data directory. `null` removes an outdated record, which is there if a DBA has put old data back into service. */
 export function noteLeaderPosition(dataDir: string, position: LeaderPosition | null): Promise<void> {
-  return position ? putFile(noteIn(dataDir), JSON.stringify(position), 0o600) : rm(noteIn(dataDir), { force: true })
+  return position
+    ? putFile(recordPath(dataDir), JSON.stringify(position), 0o600)
+    : rm(recordPath(dataDir), { force: true })
 }
 
-/** @returns `null`: there is no note, as in data that an earlier release or a rejoin has set aside */
+/** @returns `null` if no position is recorded, as in data that an earlier release or a rejoin has set aside */
 export async function notedLeaderPosition(oldDir: string): Promise<LeaderPosition | 'damaged' | null> {
-  if (!(await exists(noteIn(oldDir)))) return null
-  const note = parseJson((await readText(noteIn(oldDir))) ?? '')
+  if (!(await exists(recordPath(oldDir)))) return null
+  const note = parseJson((await readText(recordPath(oldDir))) ?? '')
   const [timeline, lsn] = isObject(note) ? [parseTimeline(note['timeline']), parseLsn(note['lsn'])] : [null, null]
   return timeline === null || lsn === null ? 'damaged' : { timeline, lsn }
 }

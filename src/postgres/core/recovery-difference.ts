@@ -17,7 +17,10 @@ export function mustRestartToFollow(files: StandbyFiles, wantsUpstream: boolean)
   return !files.hasStandbySignal || (wantsUpstream && files.isUnprepared)
 }
 
-const UNSET: Readonly<Record<string, string>> = { recovery_min_apply_delay: '0', recovery_target_timeline: 'latest' }
+const DEFAULT_VALUES: Readonly<Record<string, string>> = {
+  recovery_min_apply_delay: '0',
+  recovery_target_timeline: 'latest',
+}
 /** The version from which a reload changes the setting. Recovery targets always need a restart, and the unlisted settings never do. */
 const RELOADED_FROM: Readonly<Record<string, number>> = {
   primary_conninfo: 130000,
@@ -29,7 +32,7 @@ const RELOADED_FROM: Readonly<Record<string, number>> = {
 export function recoveryByLines(lines: ReadonlyMap<string, string>, version: number): readonly LiveSetting[] {
   return RECOVERY_NAMES.map((name) => ({
     name,
-    setting: lines.get(name) ?? UNSET[name] ?? '',
+    setting: lines.get(name) ?? DEFAULT_VALUES[name] ?? '',
     ...(name === 'recovery_min_apply_delay' ? { vartype: 'integer', unit: 'ms' } : { vartype: 'string', unit: null }),
     changedBy: name.startsWith('recovery_target') || version < (RELOADED_FROM[name] ?? 0) ? 'restart' : 'reload',
     source: 'agent',
@@ -46,17 +49,18 @@ export function differenceOf(
   version: number,
 ): RecoveryDifference {
   const hasUpstream = wanted.some(({ name, value }) => name === 'primary_conninfo' && value !== '')
-  const counts = ({ name }: { readonly name: string }): boolean =>
+  const affectsRecovery = ({ name }: { readonly name: string }): boolean =>
     isRecoverySetting(name) && !/_(action|inclusive)$/.test(name) && (hasUpstream || name !== 'primary_slot_name')
-  const rows = present.filter(counts).map((row): [string, LiveSetting] => {
-    const isSet = row.setting !== (UNSET[row.name] ?? '')
+  const rows = present.filter(affectsRecovery).map((row): [string, LiveSetting] => {
+    const isSet = row.setting !== (DEFAULT_VALUES[row.name] ?? '')
     // A value from ALTER SYSTEM counts as the agent's, because the agent also removes recovery settings from postgresql.auto.conf.
     const source = isSet ? (row.source === 'alter system' ? 'agent' : row.source) : 'other'
     return [row.name, { ...row, source }]
   })
-  const own = rows.filter(([, { source }]) => source === 'agent')
-  const written = new Map(own.map(([name, { setting }]) => [name, { name, value: setting }]))
-  const facts = { wanted: wanted.filter(counts), version, live: new Map(rows), trials: new Map(), written }
+  const setByAgent = rows.filter(([, { source }]) => source === 'agent')
+  const written = new Map(setByAgent.map(([name, { setting }]) => [name, { name, value: setting }]))
+  const facts = { wanted: wanted.filter(affectsRecovery), version, live: new Map(rows), trials: new Map(), written }
+  // `replaces` is set only where the server runs with another value than the wanted one.
   const action = strongestAction(planSettings(facts).filter(({ replaces }) => replaces !== null))
   return action === 'nothing' ? 'none' : action
 }

@@ -23,7 +23,7 @@ const ENDED_AT_START = `PostgreSQL ends while it starts, and the agent can read 
 /**
  * A standby opens as soon as it is consistent, and may then exit at the same WAL record as before. An exit within this time counts as a failed start.
  */
-const PROBATION_MS = 10_000
+const STANDBY_STABLE_MS = 10_000
 
 function failureText(fatal: string | null): Reasoned {
   return fatal
@@ -33,7 +33,7 @@ function failureText(fatal: string | null): Reasoned {
 
 /** Whether a standby has exited soon after it opened. All starts of one data directory share this. */
 export interface Relapse {
-  /** While this is set, a standby that opens does not clear the problem `cannot_start`. It has to run for `PROBATION_MS` first. */
+  /** While this is set, a standby that opens does not clear the problem `cannot_start`. It has to run for `STANDBY_STABLE_MS` first. */
   isFeared: boolean
 }
 
@@ -56,10 +56,10 @@ export class Launch {
   #callback: CallbackName | null
   #isOver = false
   #standbyOpenedAt: Instant = LONG_AGO
-  readonly #relapse: Relapse
+  readonly #crashLoop: Relapse
 
-  constructor(parts: LaunchParts, callback: CallbackName | null, relapse: Relapse) {
-    this.#relapse = relapse
+  constructor(parts: LaunchParts, callback: CallbackName | null, crashLoop: Relapse) {
+    this.#crashLoop = crashLoop
     this.#parts = parts
     this.#callback = callback
     this.since = parts.clock.now()
@@ -69,7 +69,7 @@ export class Launch {
     return this.#postmaster
   }
 
-  /** Whether what happens to the server now is the result of this start. */
+  /** Whether this start is still in progress, and no other start's postmaster has taken its place. */
   get isCurrent(): boolean {
     const running = this.#parts.server.current()
     return !this.#isOver && (running === null || running === this.#postmaster)
@@ -96,37 +96,37 @@ export class Launch {
     this.#isOver = true
     const isOpenStandby = state === 'running' && (server.role === 'replica' || server.role === 'standby_leader')
     if (isOpenStandby) this.#standbyOpenedAt = clock.now()
-    if (isOpenStandby && (this.isRetry || this.#relapse.isFeared)) void this.#awaitProbation()
+    if (isOpenStandby && (this.isRetry || this.#crashLoop.isFeared)) void this.#clearFailureWhenStable()
     server.enters(state)
     this.copying = files
       .backupConfiguration()
       .catch((error: unknown) => log.error('The configuration files cannot be backed up', error))
     if (state === 'running') {
-      if (!isOpenStandby || !this.#relapse.isFeared) this.#forgetFailure()
+      if (!isOpenStandby || !this.#crashLoop.isFeared) this.#clearStartFailure()
       problems.report('cannot_copy', null)
       this.announce()
       sql.opened()
     } else problems.report('cannot_start', failureText(fatal))
   }
 
-  async #awaitProbation(): Promise<void> {
+  async #clearFailureWhenStable(): Promise<void> {
     const { server, clock } = this.#parts
-    await clock.sleep(PROBATION_MS, server.watchSignal)
-    if (this.#relapse.isFeared && server.current() === this.#postmaster) this.#forgetFailure()
+    await clock.sleep(STANDBY_STABLE_MS, server.watchSignal)
+    if (this.#crashLoop.isFeared && server.current() === this.#postmaster) this.#clearStartFailure()
   }
 
-  #forgetFailure(): void {
-    this.#relapse.isFeared = false
+  #clearStartFailure(): void {
+    this.#crashLoop.isFeared = false
     this.#parts.problems.report('cannot_start', null)
   }
 
   /** Called when the postmaster has exited with an error, which it does neither after a stop nor after a kill. */
   async noteErrorExit(): Promise<void> {
     const { server, problems, clock } = this.#parts
-    if (elapsedMs(this.#standbyOpenedAt, clock.now()) > PROBATION_MS || server.state !== 'running') return
+    if (elapsedMs(this.#standbyOpenedAt, clock.now()) > STANDBY_STABLE_MS || server.state !== 'running') return
     // The failure is reported before the log is read, because the next start may begin at once, and must know of it.
     const isReported = (): boolean => problems.list.some(({ code }) => code === 'cannot_start')
-    this.#relapse.isFeared = true
+    this.#crashLoop.isFeared = true
     if (!isReported()) problems.report('cannot_start', failureText(null))
     const fatal = await this.log?.failure(clock, server.watchSignal).catch(() => null)
     if (fatal && isReported()) problems.report('cannot_start', failureText(fatal))

@@ -3,7 +3,10 @@ import { peekClusterState } from '../control-data.ts'
 import type { PromotionSigns } from '../core/hands-off.ts'
 import { exists } from '../files.ts'
 
-/** Reads the files in the order in which a promotion changes them, so that a promotion that goes on meanwhile is not missed. */
+/**
+ * Finds out from the data directory whether a standby is being promoted or has left recovery, as after a DBA's `pg_ctl promote`. It reads the files
+ * in the order in which a promotion changes them, so that a promotion that goes on meanwhile is not missed.
+ */
 export async function promotionSigns(dataDir: string): Promise<PromotionSigns> {
   const has = (name: string): Promise<boolean> => exists(join(dataDir, name))
   const isRequested = await has('promote')

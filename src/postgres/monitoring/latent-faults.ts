@@ -1,4 +1,7 @@
-/** Finds what works today and would fail after a change of leader. Nothing here writes a file or runs a program. */
+/**
+ * For `matriarchctl doctor`: finds what works today and would fail after a change of leader, such as a rewind that cannot run, a missing script, or
+ * an unwritable directory for diverged WAL. Nothing here writes a file or runs a program.
+ */
 import { constants } from 'node:fs'
 import { access, readdir, stat } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
@@ -12,16 +15,16 @@ import { errorCode } from '../files.ts'
 import { splitShellWords } from '../tools/shell-words.ts'
 
 /** Asks the member's own server, in the database of `postgresql.database`. `pg_monitor` is enough. */
-type Ask = (sql: string) => Promise<SqlOutcome>
+type RunQuery = (sql: string) => Promise<SqlOutcome>
 
-const STAYS_OUT = 'it could not rejoin after a failover with diverged WAL'
+const CANNOT_REJOIN = 'it could not rejoin after a failover with diverged WAL'
 
-export async function latentFaults(config: Config, ask: Ask): Promise<readonly LatentFault[]> {
-  const found = await Promise.all([rewindFaults(config, ask), scriptFaults(config), folderFaults(config)])
+export async function latentFaults(config: Config, ask: RunQuery): Promise<readonly LatentFault[]> {
+  const found = await Promise.all([rewindFaults(config, ask), scriptFaults(config), divergedWalDirFaults(config)])
   return found.flat()
 }
 
-async function rewindFaults({ postgresql }: Config, ask: Ask): Promise<readonly LatentFault[]> {
+async function rewindFaults({ postgresql }: Config, ask: RunQuery): Promise<readonly LatentFault[]> {
   const { useRewind, removeOnDivergedTimelines, rewind, binName, binDir, dataDir } = postgresql
   if (!useRewind) return removeOnDivergedTimelines ? [] : [NO_REWIND]
   const role = rewind?.username || null
@@ -34,7 +37,7 @@ async function rewindFaults({ postgresql }: Config, ask: Ask): Promise<readonly 
   const obstacle = (reason: string, todo: string): LatentFault => ({
     code: 'rewind_impossible',
     severity: 'warning',
-    text: `${STAYS_OUT}: ${reason}`,
+    text: `${CANNOT_REJOIN}: ${reason}`,
     todo,
   })
   const program = binName['pg_rewind'] ?? 'pg_rewind'
@@ -133,17 +136,17 @@ async function whyNotRunnable(command: string): Promise<string | null> {
     : `${program} is missing or not executable`
 }
 
-async function folderFaults({ divergedWal, postgresql }: Config): Promise<readonly LatentFault[]> {
+async function divergedWalDirFaults({ divergedWal, postgresql }: Config): Promise<readonly LatentFault[]> {
   if (divergedWal.maxBytes === 0 || !(await isOwner(postgresql.dataDir))) return []
-  let place = divergedWal.dir
-  while ((await writeError(place)) === 'ENOENT') place = dirname(place)
+  let nearestExisting = divergedWal.dir
+  while ((await writeError(nearestExisting)) === 'ENOENT') nearestExisting = dirname(nearestExisting)
   // EROFS proves nothing, because `matriarch observe` may run as a service that sees every file system as read-only.
-  if (!['EACCES', 'ENOTDIR'].includes((await writeError(place)) ?? '')) return []
+  if (!['EACCES', 'ENOTDIR'].includes((await writeError(nearestExisting)) ?? '')) return []
   return [
     {
       code: 'diverged_wal_dir',
       severity: 'warning',
-      text: `it could not save diverged WAL before a rewind or a new copy, because the agent's user may not write in ${place}`,
+      text: `it could not save diverged WAL before a rewind or a new copy, because the agent's user may not write in ${nearestExisting}`,
       todo: `Create ${divergedWal.dir} for the agent's user with mode 700, or set diverged_wal.dir in the member's file to a directory that this user owns.`,
     },
   ]

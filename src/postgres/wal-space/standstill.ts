@@ -7,6 +7,7 @@ export interface Standstill {
   readonly bytes: number
 }
 
+/** A slot's position, with the time and the end of the WAL when it last moved forward. */
 interface Mark {
   readonly position: number
   readonly at: Instant

@@ -4,7 +4,7 @@ import { isObject, parseJson } from '../../cluster/text/json.ts'
 import { WAL_DOUBTS, type WalDoubt } from '../../cluster/wal/wal-end.ts'
 import { dataDirectoryModes, readText, replaceFile, syncDirectory } from '../files.ts'
 
-function noteIn(dataDir: string): string {
+function markerPath(dataDir: string): string {
   return join(dataDir, 'matriarch.incomplete')
 }
 
@@ -13,18 +13,19 @@ function noteIn(dataDir: string): string {
  * that cannot be parsed still counts.
  */
 export async function readDoubtNote(dataDir: string): Promise<WalDoubt | null> {
-  const text = await readText(noteIn(dataDir))
+  const text = await readText(markerPath(dataDir))
   if (text === null) return null
-  const note = parseJson(text)
-  const { kind, evidence } = isObject(note) ? note : {}
+  const marker = parseJson(text)
+  const { kind, evidence } = isObject(marker) ? marker : {}
   return {
     kind: WAL_DOUBTS.find((known) => known === kind) ?? 'lost',
-    evidence: typeof evidence === 'string' ? evidence : `${noteIn(dataDir)} exists`,
+    evidence: typeof evidence === 'string' ? evidence : `${markerPath(dataDir)} exists`,
   }
 }
 
+/** Writes the marker durably. With `null` it removes the marker. */
 export async function writeDoubtNote(dataDir: string, doubt: WalDoubt | null): Promise<void> {
-  if (doubt === null) return rm(noteIn(dataDir), { force: true })
-  await replaceFile(noteIn(dataDir), `${JSON.stringify(doubt)}\n`, (await dataDirectoryModes(dataDir)).file)
+  if (doubt === null) return rm(markerPath(dataDir), { force: true })
+  await replaceFile(markerPath(dataDir), `${JSON.stringify(doubt)}\n`, (await dataDirectoryModes(dataDir)).file)
   await syncDirectory(dataDir)
 }

@@ -13,6 +13,10 @@ import { ENTRY_BYTES, type HotBlocks, type HotFile, type Run, runsOf, STRETCH_BL
  * sleeps.
  */
 
+/**
+ * How fast a round may read. A round is one pass over the primary's list of hot blocks. That list has `entries` for each file: a packed list of
+ * runs, each a range of blocks (`length`) of which some are hot (`hot`).
+ */
 export interface Pace {
   /** The limits in bytes and in reads count only what comes from the disk. */
   readonly bytesPerSecond: number
@@ -35,7 +39,7 @@ export interface Loading {
   /** How much of the page cache the hot blocks may fill. */
   readonly roomBytes: number
   readonly pace: Pace
-  /** Asked before each batch of reads. */
+  /** This is asked before each batch of reads, and false ends the round. */
   readonly goesOn: () => boolean
   readonly signal: AbortSignal
   /** Runs when the new blocks are read. @returns the paths of the files that need not be read again */
@@ -97,7 +101,7 @@ export class PageCache {
     const { files, ...plan } = await planFor(hot, loading)
     let warmBlocks = 0
     for (const { path, entries } of files) {
-      warmBlocks += sum(entries, 'hot') - sum(without(entries, before.get(path)), 'hot')
+      warmBlocks += countBlocks(entries, 'hot') - countBlocks(without(entries, before.get(path)), 'hot')
       // A long list must not hold up the heartbeats of fast failover.
       if (entries.length > 1024) await this.#clock.sleep(0, loading.signal)
     }
@@ -115,16 +119,16 @@ export class PageCache {
       loaded.set(path, entries)
     }
     const prewarmed = await loading.prewarm?.(files)
-    const all = this.#warmBlocks
-    let [seen, evicted] = [0, 0]
+    const blocksIfNoneEvicted = this.#warmBlocks
+    let [reread, evicted] = [0, 0]
     for (const { path, entries } of files) {
       if (prewarmed?.has(path)) continue
-      const old = without(entries, without(entries, before.get(path)))
-      for await (const { blocks, fromDisk } of this.#read(path, old, buffer, loading)) {
-        seen += blocks
+      const loadedBefore = without(entries, without(entries, before.get(path)))
+      for await (const { blocks, fromDisk } of this.#read(path, loadedBefore, buffer, loading)) {
+        reread += blocks
         evicted += fromDisk
         // The blocks that are not checked yet are assumed to have been evicted in the same proportion.
-        this.#warmBlocks = all - ((warmBlocks - seen) * evicted) / seen
+        this.#warmBlocks = blocksIfNoneEvicted - ((warmBlocks - reread) * evicted) / reread
       }
       if (!loading.goesOn()) return
     }
@@ -144,7 +148,7 @@ export class PageCache {
     for (let next = 0; next < runs.length && goesOn(); next += BATCH_RUNS) {
       const batch = runs.slice(next, next + BATCH_RUNS)
       const [begun, diskBefore] = [this.#clock.now(), this.#diskBytes()]
-      await readRuns(join(dataDir, path), batch, buffer).catch(unlessMissing)
+      await readRuns(join(dataDir, path), batch, buffer).catch(ignoreMissingFile)
       const [tookMs, bytes] = [elapsedMs(begun, this.#clock.now()), this.#diskBytes() - diskBefore]
       const blocks = batch.reduce((total, { hot }) => total + hot, 0)
       const fromDisk = Math.min(blocks, bytes / (buffer.length / STRETCH_BLOCKS))
@@ -160,21 +164,21 @@ export class PageCache {
   }
 }
 
-/** The files that exist here, as far as they fit. */
+/** Chooses the hot blocks to read: those whose files exist on this standby, as far as they fit into `roomBytes`. */
 async function planFor(hot: HotBlocks, { dataDir, roomBytes, goesOn }: Loading): Promise<Plan> {
   const files: HotFile[] = []
   let [bytes, missing, listed] = [0, 0, 0]
   const plan = (obstacle: string | null): Plan => ({ files, bytes, blocks: hot.blocks - missing, obstacle })
   for (const { path, entries } of hot.files) {
     if (!goesOn()) break
-    listed += sum(entries, 'hot')
-    if (!(await stat(join(dataDir, path)).catch(unlessMissing))) {
-      missing += sum(entries, 'hot')
+    listed += countBlocks(entries, 'hot')
+    if (!(await stat(join(dataDir, path)).catch(ignoreMissingFile))) {
+      missing += countBlocks(entries, 'hot')
       continue
     }
     let end = 0
     for (; end < entries.length; end += ENTRY_BYTES) {
-      const more = sum(entries.subarray(end, end + ENTRY_BYTES), 'length') * hot.blockBytes
+      const more = countBlocks(entries.subarray(end, end + ENTRY_BYTES), 'length') * hot.blockBytes
       if (bytes + more > roomBytes) break
       bytes += more
     }
@@ -191,7 +195,7 @@ async function planFor(hot: HotBlocks, { dataDir, roomBytes, goesOn }: Loading):
   )
 }
 
-function sum(entries: Buffer, field: 'hot' | 'length'): number {
+function countBlocks(entries: Buffer, field: 'hot' | 'length'): number {
   let total = 0
   for (const run of runsOf(entries)) total += run[field]
   return total
@@ -207,7 +211,7 @@ async function readRuns(path: string, runs: readonly Run[], buffer: Buffer): Pro
   }
 }
 
-function unlessMissing(error: NodeJS.ErrnoException): null {
+function ignoreMissingFile(error: NodeJS.ErrnoException): null {
   if (error.code === 'ENOENT') return null
   throw error
 }

@@ -1,6 +1,6 @@
 /**
- * A member sends nothing while it waits for its disk, so the others would take it for dead if a sync outlasts the election timeout. The rules in
- * this file keep a group alive whose majority includes a member with such a slow disk.
+ * A Raft member sends nothing while it waits for an fsync (a sync), so the others would take it for dead if that outlasts the election timeout. The
+ * rules in this file keep a group alive whose majority includes a member with such a slow disk.
  *
  * Invariants: the rules only change when things happen, and no vote or acknowledgement leaves before its sync. No rule applies to a sync that is
  * shorter than a tick. A leader stays silent during its sync, so members with faster disks replace it.

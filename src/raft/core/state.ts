@@ -1,3 +1,5 @@
+// The state of one member in the Raft algorithm, and the basic transitions that elections, replication and reads share. Time is counted in ticks.
+
 import type { Deadlines, Duty } from './deadlines.ts'
 import type { Feed } from './feed.ts'
 import { RaftLog } from './log.ts'
@@ -141,8 +143,8 @@ export function answerRead(state: State, to: NodeId, read: number, index: number
 
 /** Whether the leader has heard a majority of these voters within an election timeout. */
 export function hearsMajority({ options, followers }: State, { voters }: Membership): boolean {
-  const isThere = (id: NodeId): boolean => id === options.id || followers.get(id)?.isActive === true
-  return voters.filter(isThere).length >= majority(voters.length)
+  const isActive = (id: NodeId): boolean => id === options.id || followers.get(id)?.isActive === true
+  return voters.filter(isActive).length >= majority(voters.length)
 }
 
 export function isVoter(state: State): boolean {

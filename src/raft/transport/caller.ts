@@ -27,7 +27,7 @@ const SILENCE_MS = 3000
  */
 const PING = printPacket({ kind: 'request', number: 0, body: {} })
 
-/** Keeps one outgoing connection to one address, as long as it is wanted. */
+/** Keeps one outgoing Raft connection to one address open until `close`. It reconnects with a backoff, and detects a dead connection with pings. */
 export class Caller {
   /** Why the last connection failed or ended. */
   trouble = 'not connected yet'

@@ -1,3 +1,5 @@
+// Mutual TLS for the connections of the embedded Raft. Members and clients prove that they belong to the group with a certificate from its CA.
+
 import type { Socket } from 'node:net'
 import { connect, createServer, type Server, type TLSSocket } from 'node:tls'
 import { opensslReason, type TlsFiles, type TlsMaterial } from './tls-files.ts'
@@ -9,7 +11,7 @@ export function connectTls(place: { readonly host: string; readonly port: number
   return connect({ ...place, ...SETTINGS, ...files.material, checkServerIdentity: () => undefined })
 }
 
-interface TlsDoorOptions {
+interface TlsAcceptorOptions {
   readonly files: TlsFiles
   /** A peer that has shown no certificate after this time is disconnected. */
   readonly handshakeMs: number
@@ -25,7 +27,7 @@ export class TlsDoor {
   readonly #sockets = new Set<Socket>()
   #material: TlsMaterial
 
-  constructor({ files, handshakeMs, onSecure, onRefused }: TlsDoorOptions) {
+  constructor({ files, handshakeMs, onSecure, onRefused }: TlsAcceptorOptions) {
     this.#files = files
     this.#material = files.material
     // `refusal` judges the certificate instead of Node.js, because the reason for a refusal could not be logged otherwise.
@@ -48,6 +50,7 @@ export class TlsDoor {
     })
   }
 
+  /** Starts the TLS handshake on a TCP connection that the caller has accepted. A renewed certificate takes effect here. */
   admit(socket: Socket): void {
     const { material } = this.#files
     if (material !== this.#material) this.#server.setSecureContext({ ...SETTINGS, ...material })

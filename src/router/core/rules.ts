@@ -1,14 +1,15 @@
-/*
- * Decides from the members' answers to `GET /routing` (their `picture`) what happens to a pooler's clients: they are sent to a new primary (`point`),
- * made to wait (`hold`), continue on the same server (`resume`), or are released without a primary (`let go`). A `handover` is a primary's
- * announcement of a planned stop, and `isSpent` means that the clients have already waited for the whole hold limit.
+/**
+ * Decides what happens to a pooler's clients: they are sent to a new primary (`point`), made to wait (`hold`), continue on the same server
+ * (`resume`), or are released without a primary (`let go`). The facts are each member's last answer to `GET /routing` (its `picture`). The `target`
+ * is the server to which clients are sent now. A `handover` is a primary's announcement of a planned stop, and `isSpent` means that the clients
+ * have already waited for the whole hold limit.
  */
 import type { RoutingPicture } from '../../cluster/reports/routing.ts'
 import { elapsedMs } from '../../cluster/time.ts'
 import type { Action, Facts, MemberSeen, Route, Target } from './route.ts'
 
 /** A new router asks all members before it picks a primary, because the first to answer may be an old primary. It waits this long for silent ones. */
-const FIRST_LOOK_MS = 3000
+const FIRST_ANSWERS_MS = 3000
 
 interface Rule {
   readonly name: string
@@ -45,17 +46,17 @@ export const RULES: readonly Rule[] = [
     name: 'made anew',
     without: 'after a cluster was recreated with the same primary, clients do not follow its next switchover',
     judge: ({ members, route: { target } }) => {
-      const [only, ...others] = writable(members)
+      const [only, ...others] = writableTargets(members)
       if (!only || others.length > 0 || only.member !== target?.member || only.epoch !== target.epoch) return null
-      const isAnother = only.systemIdentifier !== null && only.systemIdentifier !== target.systemIdentifier
-      return isAnother ? { kind: 'point', to: only, cut: false } : null
+      const isNewCluster = only.systemIdentifier !== null && only.systemIdentifier !== target.systemIdentifier
+      return isNewCluster ? { kind: 'point', to: only, cut: false } : null
     },
   },
   {
     name: 'start over',
     without: 'clients never find the primary after a cluster was restored to an older timeline',
     judge: ({ members, route }) => {
-      const [only, ...others] = writable(withinReach(members, route.target))
+      const [only, ...others] = writableTargets(eligibleMembers(members, route.target))
       const isCertain = route.isSpent && members.every(({ isHeard }) => isHeard) && others.length === 0
       return only && isCertain && only.member !== route.target?.member ? { kind: 'point', to: only, cut: false } : null
     },
@@ -110,14 +111,14 @@ function pictureOf(members: Facts['members'], target: Target | null): RoutingPic
 function betterTarget({ members, route, now }: Facts): Target | null {
   const { target, startedAt } = route
   const areAllTried = members.every(({ isTried }) => isTried)
-  if (target === null && !areAllTried && elapsedMs(startedAt, now) < FIRST_LOOK_MS) return null
-  const candidates = withinReach(members, target).filter((one) => !isLeftBehind(one, members, target))
-  const best = writable(candidates).toSorted(
+  if (target === null && !areAllTried && elapsedMs(startedAt, now) < FIRST_ANSWERS_MS) return null
+  const candidates = eligibleMembers(members, target).filter((one) => !hasMissedRecovery(one, members, target))
+  const best = writableTargets(candidates).toSorted(
     (one, other) => other.epoch - one.epoch || other.timeline - one.timeline,
   )[0]
   const last = members.find(({ picture }) => picture?.member === target?.member)?.picture
   // After a disaster recovery the new primary may be on a lower timeline than the clients' current server, or on the same one.
-  const isRescue =
+  const isDisasterRecovery =
     best &&
     best.isOfPartner === target?.isOfPartner &&
     last?.systemIdentifier === best.systemIdentifier &&
@@ -128,7 +129,7 @@ function betterTarget({ members, route, now }: Facts): Target | null {
     route.isOtherSiteStandby &&
     best?.isOfPartner !== target?.isOfPartner &&
     best?.systemIdentifier === target?.systemIdentifier
-  return best && (isRescue || isPromoted || isBetter(best, target)) ? best : null
+  return best && (isDisasterRecovery || isPromoted || isBetter(best, target)) ? best : null
 }
 
 /**
@@ -137,7 +138,7 @@ function betterTarget({ members, route, now }: Facts): Target | null {
  */
 export function isOtherSiteStandby(members: Facts['members'], { target, isOtherSiteStandby: was }: Route): boolean {
   const others = members.filter(({ isHeard, isOfPartner }) => isHeard && isOfPartner !== target?.isOfPartner)
-  if (writable(others).length > 0) return was === true && pictureOf(members, target)?.server !== 'writable'
+  if (writableTargets(others).length > 0) return was === true && pictureOf(members, target)?.server !== 'writable'
   return was === true || others.some(({ picture }) => picture?.yieldsToPartner && picture.server === 'standby')
 }
 
@@ -147,13 +148,13 @@ export function isOtherSiteStandby(members: Facts['members'], { target, isOtherS
  * a closed site). A failover within the site moves no client away. A primary that has announced its stop for a swap no longer counts as a primary,
  * because its shutdown may take long while it archives WAL.
  */
-function withinReach(members: Facts['members'], target: Target | null): Facts['members'] {
+function eligibleMembers(members: Facts['members'], target: Target | null): Facts['members'] {
   if (target === null) return members
-  const home = members.filter(({ isOfPartner }) => isOfPartner === target.isOfPartner)
-  const heard = home.filter(({ isHeard }) => isHeard)
-  const staying = home.filter(({ picture }) => !(picture?.yieldsToPartner && picture.handover))
-  const yields = writable(staying).length === 0 && heard.some(({ picture }) => picture?.yieldsToPartner)
-  return heard.length === 0 || yields ? members : home
+  const ownSite = members.filter(({ isOfPartner }) => isOfPartner === target.isOfPartner)
+  const answering = ownSite.filter(({ isHeard }) => isHeard)
+  const staying = ownSite.filter(({ picture }) => !(picture?.yieldsToPartner && picture.handover))
+  const yields = writableTargets(staying).length === 0 && answering.some(({ picture }) => picture?.yieldsToPartner)
+  return answering.length === 0 || yields ? members : ownSite
 }
 
 const recoveredAt = (picture: RoutingPicture | null): number => picture?.recoveredAt ?? 0
@@ -165,7 +166,11 @@ const recoveredAt = (picture: RoutingPicture | null): number => picture?.recover
  * The last answer of the clients' current server counts even while that server is silent. Otherwise clients could move to a primary that the lost
  * hosts have elected among themselves after their return.
  */
-function isLeftBehind({ picture, isOfPartner }: MemberSeen, members: Facts['members'], target: Target | null): boolean {
+function hasMissedRecovery(
+  { picture, isOfPartner }: MemberSeen,
+  members: Facts['members'],
+  target: Target | null,
+): boolean {
   if (picture?.recoveredAt === undefined) return false
   return members
     .filter((other) => other.isOfPartner === isOfPartner)
@@ -174,7 +179,7 @@ function isLeftBehind({ picture, isOfPartner }: MemberSeen, members: Facts['memb
 }
 
 /** Only a member itself can say that its server takes writes. */
-function writable(members: Facts['members']): Target[] {
+function writableTargets(members: Facts['members']): Target[] {
   return members.flatMap(({ isHeard, picture, isOfPartner }) => {
     if (!isHeard || picture?.server !== 'writable' || picture.timeline === null) return []
     const { member, host, port, timeline, systemIdentifier, epoch } = picture

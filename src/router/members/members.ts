@@ -15,7 +15,7 @@ export class Members {
   readonly #parts: ListenerParts
   readonly #listeners = new Map<string, { readonly listener: MemberListener; readonly end: AbortController }>()
   readonly #configured: ReadonlySet<string>
-  #found: ReadonlySet<string> = new Set()
+  #dnsOrigins: ReadonlySet<string> = new Set()
   readonly #partner: Members | null
 
   /** @param partner the cluster in the other site, whose members the router also listens to */
@@ -40,8 +40,8 @@ export class Members {
 
   /** @param urls all addresses that DNS returns now */
   found(urls: readonly string[]): void {
-    this.#found = new Set(urls.map(originOf))
-    for (const origin of this.#found) this.#listen(origin)
+    this.#dnsOrigins = new Set(urls.map(originOf))
+    for (const origin of this.#dnsOrigins) this.#listen(origin)
   }
 
   stop(): void {
@@ -52,16 +52,16 @@ export class Members {
   /** Starts listening to new members, and forgets those that have gone. */
   follow(): void {
     this.#partner?.follow()
-    const heard = this.#own.flatMap(({ picture, isHeard }) => (picture && isHeard ? [picture] : []))
-    if (heard.length === 0) return
-    const names = new Set(heard.map(({ member }) => member))
-    const named = heard.flatMap(({ members }) => Object.entries(members))
-    const known = new Set(named.flatMap(([, url]) => (URL.canParse(url) ? [originOf(url)] : [])))
+    const answers = this.#own.flatMap(({ picture, isHeard }) => (picture && isHeard ? [picture] : []))
+    if (answers.length === 0) return
+    const answering = new Set(answers.map(({ member }) => member))
+    const reportedUrls = answers.flatMap(({ members }) => Object.entries(members))
+    const known = new Set(reportedUrls.flatMap(([, url]) => (URL.canParse(url) ? [originOf(url)] : [])))
     // A member that already answers is skipped, because the router's configuration may have another address for it than the members report.
-    for (const [name, url] of named)
-      if (!names.has(name) && URL.canParse(url) && /^https?:/.test(url)) this.#listen(originOf(url))
+    for (const [name, url] of reportedUrls)
+      if (!answering.has(name) && URL.canParse(url) && /^https?:/.test(url)) this.#listen(originOf(url))
     for (const [origin, { listener, end }] of this.#listeners) {
-      if (this.#configured.has(origin) || this.#found.has(origin) || known.has(origin) || listener.seen.isHeard)
+      if (this.#configured.has(origin) || this.#dnsOrigins.has(origin) || known.has(origin) || listener.seen.isHeard)
         continue
       end.abort()
       this.#listeners.delete(origin)

@@ -1,10 +1,13 @@
+// After a failover, PgBouncer keeps the connections to the lost primary that are in use, and their clients hang. This file ends them through the
+// admin console: with KILL_CLIENT, or before PgBouncer 1.24 with temporary timeouts.
+
 import type { Clock } from '../../ports/clock.ts'
 import { pollUntil } from '../../ports/clock.ts'
 import { isSilent, refusesConnections } from '../members/probe.ts'
 import { type Console, type ConsoleRow, setting } from './console.ts'
 
 /** Connections get this long to end by themselves before they are killed. */
-const PATIENCE_MS = 50
+const GRACE_MS = 50
 const POLL_MS = 20
 /**
  * The temporary `query_timeout` and `idle_transaction_timeout`. They end the hung clients, which have waited since before there was a new
@@ -19,7 +22,7 @@ const SERVE_MS = 1000
 /** PgBouncer checks its timeouts three times a second, so this is ample time for them to fire. */
 const LIMIT_MS = 5000
 const CONNECT_MS = 2000
-const NEVER = new AbortController().signal
+const NEVER_ABORTED = new AbortController().signal
 
 type ServerFilter = (server: ConsoleRow) => boolean
 
@@ -30,15 +33,15 @@ type ServerFilter = (server: ConsoleRow) => boolean
  * @returns how many clients were disconnected
  */
 export async function cutConnections(console: Console, clock: Clock, isLost: ServerFilter): Promise<number> {
-  const found = (await stale(console, isLost)).length
+  const found = (await outdatedConnections(console, isLost)).length
   if (found === 0) return 0
   // From PgBouncer 1.24 on, clients have IDs and can be killed one by one.
   if ((await console.ask('SHOW CLIENTS')).some(({ id }) => id === undefined || id === null)) {
-    await endLongOnes(console, clock, isLost, found)
+    await endByTimeouts(console, clock, isLost, found)
     return found
   }
-  await clock.sleep(PATIENCE_MS, NEVER)
-  const links = new Set((await stale(console, isLost)).map(({ link }) => String(link)))
+  await clock.sleep(GRACE_MS, NEVER_ABORTED)
+  const links = new Set((await outdatedConnections(console, isLost)).map(({ link }) => String(link)))
   for (const { id, ptr } of await console.ask('SHOW CLIENTS'))
     if (links.has(String(ptr))) await console.tell(`KILL_CLIENT ${Number(id)}`)
   return links.size
@@ -50,11 +53,12 @@ export async function cutConnections(console: Console, clock: Clock, isLost: Ser
  */
 export async function deadServers(console: Console, clock: Clock): Promise<ServerFilter> {
   const addressOf = ({ addr, port }: ConsoleRow): string => `${String(addr)} ${String(port)}`
-  const rows = await stale(console, ({ addr }) => addr !== 'unix')
+  const rows = await outdatedConnections(console, ({ addr }) => addr !== 'unix')
   const dead = await Promise.all(
     [...new Map(rows.map((row) => [addressOf(row), row]))].map(async ([address, { addr, port }]) => {
       const server = { host: String(addr), port: Number(port) }
-      const isDead = (await refusesConnections(server, clock, NEVER, CONNECT_MS)) || (await isSilent(server, clock))
+      const isDead =
+        (await refusesConnections(server, clock, NEVER_ABORTED, CONNECT_MS)) || (await isSilent(server, clock))
       return isDead ? address : null
     }),
   )
@@ -65,9 +69,9 @@ export async function deadServers(console: Console, clock: Clock): Promise<Serve
  * Before PgBouncer 1.24, a temporary timeout ends the hung clients. It would also end clients that are still queued for the new primary, so those
  * are served first. It still ends any other query older than `HUNG_S`. The hung clients fail somewhat later than they would on a direct connection.
  */
-async function endLongOnes(console: Console, clock: Clock, isLost: ServerFilter, count: number): Promise<void> {
+async function endByTimeouts(console: Console, clock: Clock, isLost: ServerFilter, count: number): Promise<void> {
   const waitWhile = (holds: () => Promise<boolean>, limitMs: number): Promise<unknown> =>
-    pollUntil(clock, { everyMs: POLL_MS, limitMs, signal: NEVER }, async () => !(await holds()))
+    pollUntil(clock, { everyMs: POLL_MS, limitMs, signal: NEVER_ABORTED }, async () => !(await holds()))
   const settings = await console.ask('SHOW CONFIG')
   const changed: string[] = []
   const set = (key: string, value: number): Promise<unknown> => {
@@ -81,7 +85,7 @@ async function endLongOnes(console: Console, clock: Clock, isLost: ServerFilter,
     if (poolSize > 1) await set('default_pool_size', poolSize + count)
     await waitWhile(() => hasLongWait(console), SERVE_MS)
     for (const limit of ['query_timeout', 'idle_transaction_timeout']) await set(limit, HUNG_S)
-    await waitWhile(async () => (await stale(console, isLost)).length > 0, LIMIT_MS)
+    await waitWhile(async () => (await outdatedConnections(console, isLost)).length > 0, LIMIT_MS)
   } finally {
     for (const key of changed) await console.tell(`SET ${key} = '${setting(settings, key) ?? '0'}'`)
   }
@@ -93,7 +97,7 @@ async function hasLongWait(console: Console): Promise<boolean> {
 }
 
 /** Lists the server connections that serve a client, but lead to a server that the configuration no longer names. */
-async function stale(console: Console, isLost: ServerFilter): Promise<readonly ConsoleRow[]> {
+async function outdatedConnections(console: Console, isLost: ServerFilter): Promise<readonly ConsoleRow[]> {
   const servers = (await console.ask('SHOW SERVERS')).filter(isLost)
   return servers.filter(({ close_needed: isOld, link }) => Number(isOld) === 1 && link !== '' && link !== null)
 }

@@ -18,7 +18,7 @@ export const OWN_PREFIX = 'matriarch_upgrade'
 const NAMES_MAX = 100
 
 /** Builds SQL that turns a query with the column `name` into a JSON object with the count and the list of those names. */
-const named = (query: string): string =>
+const countAndNames = (query: string): string =>
   `(SELECT json_build_object('count', count(*), 'names', coalesce((json_agg(name ORDER BY name))::jsonb, '[]'))
     FROM (${query}) AS found)`
 
@@ -26,29 +26,29 @@ const named = (query: string): string =>
 export const ICU_VERSION = `SELECT max(pg_catalog.pg_collation_actual_version(oid)) FROM pg_catalog.pg_collation WHERE collname = 'und-x-icu'`
 
 /** Matches the backend types of PostgreSQL's own processes. Any other type is a worker of an extension. */
-const OWN_PROCESSES =
+const CORE_BACKEND_TYPES =
   '^(client backend|autovacuum|logical replication|parallel|background writer|checkpointer|archiver|startup|wal ?(s|w|r)|io worker|slotsync)'
 
-const CAPACITY = `SELECT json_build_object(
+const CAPACITY_SQL = `SELECT json_build_object(
   'max_slots', current_setting('max_replication_slots')::int,
   'used_slots', (SELECT count(*) FROM pg_catalog.pg_replication_slots WHERE slot_name NOT LIKE '${OWN_PREFIX}%'),
   'max_senders', current_setting('max_wal_senders')::int,
   'used_senders', (SELECT count(*) FROM pg_catalog.pg_stat_replication),
   'workers', current_setting('max_logical_replication_workers')::int,
   'processes', current_setting('max_worker_processes')::int,
-  'used_processes', (SELECT count(*) FROM pg_catalog.pg_stat_activity WHERE backend_type !~ '${OWN_PROCESSES}'),
+  'used_processes', (SELECT count(*) FROM pg_catalog.pg_stat_activity WHERE backend_type !~ '${CORE_BACKEND_TYPES}'),
   'origins', current_setting('${ORIGINS}', true)::int)`
 
-const CLUSTER = `SELECT json_build_object(
+const CLUSTER_SQL = `SELECT json_build_object(
   'version', current_setting('server_version_num')::int,
   'wal_level', current_setting('wal_level'),
-  'tablespaces', ${named("SELECT spcname AS name FROM pg_catalog.pg_tablespace WHERE spcname !~ '^pg_'")},
-  'consumers', ${named(`SELECT slot_name AS name FROM pg_catalog.pg_replication_slots
+  'tablespaces', ${countAndNames("SELECT spcname AS name FROM pg_catalog.pg_tablespace WHERE spcname !~ '^pg_'")},
+  'consumers', ${countAndNames(`SELECT slot_name AS name FROM pg_catalog.pg_replication_slots
     WHERE slot_type = 'logical' AND slot_name NOT LIKE '${OWN_PREFIX}%'`)},
-  'prepared', ${named('SELECT gid AS name FROM pg_catalog.pg_prepared_xacts')},
+  'prepared', ${countAndNames('SELECT gid AS name FROM pg_catalog.pg_prepared_xacts')},
   'oldest', (SELECT coalesce(floor(extract(epoch FROM max(clock_timestamp() - xact_start))), 0)
     FROM pg_catalog.pg_stat_activity WHERE backend_type = 'client backend' AND pid <> pg_catalog.pg_backend_pid()),
-  'superusers', ${named(`SELECT DISTINCT activity.usename AS name FROM pg_catalog.pg_stat_activity AS activity
+  'superusers', ${countAndNames(`SELECT DISTINCT activity.usename AS name FROM pg_catalog.pg_stat_activity AS activity
     JOIN pg_catalog.pg_roles AS role ON role.oid = activity.usesysid
     WHERE role.rolsuper AND activity.backend_type = 'client backend' AND activity.client_addr IS NOT NULL
       AND activity.pid <> pg_catalog.pg_backend_pid()
@@ -79,10 +79,15 @@ const INCOMPARABLE_COLUMN = `(WITH RECURSIVE part(name, type) AS (
     WHERE opcdefault AND amname IN ('btree', 'hash') AND (opcintype = type OR opcintype IN (
       SELECT casttarget FROM pg_catalog.pg_cast WHERE castsource = type AND castmethod = 'b' AND castcontext = 'i'))))`
 
+/** Selects the tables that have a generated column. */
 const WITH_GENERATED = `SELECT DISTINCT ${FULL_NAME} AS name FROM pg_catalog.pg_class JOIN pg_catalog.pg_attribute AS part ON attrelid = pg_class.oid
   WHERE relkind = 'r' AND relpersistence = 'p' AND atthasdef AND NOT attisdropped AND to_json(part)->>'attgenerated' <> ''`
 
-const DATABASE = `SELECT json_build_object(
+/**
+ * The facts of one database. `without_key` lists the tables that lack a usable replica identity, so that their updates and deletes cannot be
+ * replicated. `triggers` lists those that also fire on a subscriber, and `referred` the tables to which a partitioned table has a foreign key.
+ */
+const DATABASE_SQL = `SELECT json_build_object(
   'without_key', (SELECT coalesce(json_agg(tables), '[]') FROM (
     SELECT ${FULL_NAME} AS name, pg_catalog.pg_table_size(class.oid) AS bytes, ${INCOMPARABLE_COLUMN} AS incomparable,
       coalesce(pg_catalog.pg_stat_get_tuples_updated(class.oid) + pg_catalog.pg_stat_get_tuples_deleted(class.oid), 0) AS changes
@@ -93,24 +98,24 @@ const DATABASE = `SELECT json_build_object(
         WHERE indrelid = class.oid AND indisprimary AND indimmediate AND indisvalid))
     ORDER BY 2 DESC LIMIT ${NAMES_MAX}) AS tables),
   'large_objects', (SELECT count(*) FROM pg_catalog.pg_largeobject_metadata),
-  'unlogged', ${named(`SELECT ${FULL_NAME} AS name FROM pg_catalog.pg_class WHERE relkind = 'r' AND relpersistence = 'u' AND ${USER_TABLE}`)},
-  'materialized', ${named(`SELECT ${FULL_NAME} AS name FROM pg_catalog.pg_class WHERE relkind = 'm' AND ${USER_TABLE}`)},
-  'triggers', ${named(`SELECT format('%I on %s', tgname, tgrelid::regclass) AS name FROM pg_catalog.pg_trigger
+  'unlogged', ${countAndNames(`SELECT ${FULL_NAME} AS name FROM pg_catalog.pg_class WHERE relkind = 'r' AND relpersistence = 'u' AND ${USER_TABLE}`)},
+  'materialized', ${countAndNames(`SELECT ${FULL_NAME} AS name FROM pg_catalog.pg_class WHERE relkind = 'm' AND ${USER_TABLE}`)},
+  'triggers', ${countAndNames(`SELECT format('%I on %s', tgname, tgrelid::regclass) AS name FROM pg_catalog.pg_trigger
     WHERE NOT tgisinternal AND tgenabled IN ('A', 'R')
     UNION ALL SELECT format('event trigger %I', evtname) FROM pg_catalog.pg_event_trigger WHERE evtenabled IN ('A', 'R')`)},
-  'forced_policies', ${named(`SELECT ${FULL_NAME} AS name FROM pg_catalog.pg_class JOIN pg_catalog.pg_roles AS owner ON owner.oid = relowner
+  'forced_policies', ${countAndNames(`SELECT ${FULL_NAME} AS name FROM pg_catalog.pg_class JOIN pg_catalog.pg_roles AS owner ON owner.oid = relowner
     WHERE relkind = 'r' AND relpersistence = 'p' AND relrowsecurity AND relforcerowsecurity AND NOT rolsuper AND NOT rolbypassrls`)},
-  'generated_keys', ${named(`${WITH_GENERATED} AND EXISTS (SELECT FROM pg_catalog.pg_index WHERE indrelid = attrelid AND attnum = ANY (indkey)
+  'generated_keys', ${countAndNames(`${WITH_GENERATED} AND EXISTS (SELECT FROM pg_catalog.pg_index WHERE indrelid = attrelid AND attnum = ANY (indkey)
     AND (indisreplident OR indisprimary AND relreplident <> 'i'))`)},
-  'generated_in_full', ${named(`${WITH_GENERATED} AND relreplident = 'f'`)},
+  'generated_in_full', ${countAndNames(`${WITH_GENERATED} AND relreplident = 'f'`)},
   'path_functions', (SELECT json_agg(found) FROM (${PATH_FUNCTIONS}) AS found),
-  'version_dependent', ${named(VERSION_DEPENDENT)},
-  'referred', ${named(`SELECT DISTINCT confrelid::regclass::text AS name FROM pg_catalog.pg_constraint
+  'version_dependent', ${countAndNames(VERSION_DEPENDENT)},
+  'referred', ${countAndNames(`SELECT DISTINCT confrelid::regclass::text AS name FROM pg_catalog.pg_constraint
     JOIN pg_catalog.pg_class AS class ON class.oid = conrelid WHERE contype = 'f' AND relkind = 'p'`)},
   'extensions', (SELECT json_agg(extname ORDER BY extname) FROM pg_catalog.pg_extension),
-  'subscriptions', ${named(`SELECT subname AS name FROM pg_catalog.pg_subscription
+  'subscriptions', ${countAndNames(`SELECT subname AS name FROM pg_catalog.pg_subscription
     WHERE subdbid = (SELECT oid FROM pg_catalog.pg_database WHERE datname = current_database()) AND subname NOT LIKE '${OWN_PREFIX}%'`)},
-  'icu_indexes', ${named(`SELECT indexrelid::regclass::text AS name FROM pg_catalog.pg_index WHERE indrelid >= 16384 AND EXISTS (
+  'icu_indexes', ${countAndNames(`SELECT indexrelid::regclass::text AS name FROM pg_catalog.pg_index WHERE indrelid >= 16384 AND EXISTS (
     SELECT FROM unnest(indcollation) AS used JOIN pg_catalog.pg_collation AS sorting ON sorting.oid = used
     WHERE collprovider = 'i' OR collprovider = 'd' AND EXISTS (SELECT FROM pg_catalog.pg_database AS base
       WHERE datname = current_database() AND to_json(base)->>'datlocprovider' = 'i'))`)},
@@ -123,11 +128,11 @@ const DATABASE = `SELECT json_build_object(
  * @throws {ServerRefused}
  */
 export async function inspectSource(server: Server): Promise<SourceFacts> {
-  const cluster = await ask(server, MAINTENANCE_DATABASE, CLUSTER)
+  const cluster = await queryJson(server, MAINTENANCE_DATABASE, CLUSTER_SQL)
   const databases: DatabaseFacts[] = []
   for (const found of objects(cluster['databases'])) {
     const name = text(found['name'])
-    databases.push(databaseFacts(name, number(found['bytes']), await ask(server, name, DATABASE)))
+    databases.push(databaseFacts(name, number(found['bytes']), await queryJson(server, name, DATABASE_SQL)))
   }
   return {
     ...(await capacityOf(server)),
@@ -146,16 +151,16 @@ export async function inspectSource(server: Server): Promise<SourceFacts> {
 
 /** @throws {ServerRefused} */
 export async function capacityOf(server: Server): Promise<Capacity> {
-  const told = await ask(server, MAINTENANCE_DATABASE, CAPACITY)
+  const capacity = await queryJson(server, MAINTENANCE_DATABASE, CAPACITY_SQL)
   return {
-    maxSlots: number(told['max_slots']),
-    usedSlots: number(told['used_slots']),
-    maxSenders: number(told['max_senders']),
-    usedSenders: number(told['used_senders']),
-    maxWorkers: number(told['workers']),
-    maxProcesses: number(told['processes']),
-    usedProcesses: number(told['used_processes']),
-    maxOrigins: typeof told['origins'] === 'number' ? told['origins'] : null,
+    maxSlots: number(capacity['max_slots']),
+    usedSlots: number(capacity['used_slots']),
+    maxSenders: number(capacity['max_senders']),
+    usedSenders: number(capacity['used_senders']),
+    maxWorkers: number(capacity['workers']),
+    maxProcesses: number(capacity['processes']),
+    usedProcesses: number(capacity['used_processes']),
+    maxOrigins: typeof capacity['origins'] === 'number' ? capacity['origins'] : null,
   }
 }
 
@@ -192,7 +197,7 @@ function databaseFacts(name: string, bytes: number, facts: JsonObject): Database
 /** JIT compilation of these queries takes seconds, while running them takes milliseconds. PostgreSQL 10 does not have the setting. */
 const NO_JIT = `DO $$ BEGIN PERFORM set_config(name, 'off', true) FROM pg_catalog.pg_settings WHERE name = 'jit'; END $$`
 
-async function ask(server: Server, database: string, sql: string): Promise<JsonObject> {
+async function queryJson(server: Server, database: string, sql: string): Promise<JsonObject> {
   const [row] = await server.rows(database, `${NO_JIT}; SELECT (${sql})::text`)
   const answer = parseJson(row?.[0] ?? '')
   if (!isObject(answer)) throw new ServerRefused(`database ${database}: an answer that cannot be read`, null)

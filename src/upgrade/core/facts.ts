@@ -1,3 +1,6 @@
+// The facts from which `upgrade check` judges whether a cluster can be upgraded to a new major version: those of the running cluster (the source),
+// and those of the new version on this host (the target).
+
 import type { JsonObject } from '../../cluster/text/json.ts'
 
 /** A table without a usable replica identity, so that a replicated `UPDATE` cannot say which row it means. */

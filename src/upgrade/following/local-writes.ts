@@ -3,21 +3,23 @@ import { MAINTENANCE_DATABASE } from '../check/inspect.ts'
 import { LIFT_TIMEOUTS, type Rows, type Server, ServerRefused, versionOf } from '../server.ts'
 import { closedPosition, note, notedLsn, SIDE_COMMENT, UPGRADE_ROLE } from './side.ts'
 
-// A superuser can write to the cluster that is closed to clients, and no subscription carries such a local write to the other cluster. The slots
-// that are kept for a rollback reveal it, because its transaction has no replication origin.
+// During a major upgrade by logical replication, one of the two clusters is closed to clients. A superuser can still write to it, and no
+// subscription carries such a local write to the other cluster. The slots that are kept for a rollback reveal it, because its transaction has no
+// replication origin. The writes are recorded (`note`) in a JSON comment in that cluster's catalog (`SIDE_COMMENT`).
 
+/** Maps each database to its logical slot. */
 type Slots = Readonly<Record<string, string>>
 /** Maps each table, as `database: table`, to the LSN of its last local commit. */
 type Writes = Readonly<Record<string, string>>
 
 const TABLES_MAX = 20
 /** A slot allows one reader at a time, so the agent and `matriarchctl` take turns. */
-const IN_TURN = `${LIFT_TIMEOUTS}; SET LOCAL statement_timeout = '10min'; SET LOCAL lock_timeout = '5min'; SET LOCAL jit = off;
+const TAKE_READER_LOCK = `${LIFT_TIMEOUTS}; SET LOCAL statement_timeout = '10min'; SET LOCAL lock_timeout = '5min'; SET LOCAL jit = off;
   SELECT pg_catalog.pg_advisory_xact_lock(5527, 2)`
 const SLOT_IN_USE = '55006'
 /** These errors mean that the session was refused, was ended, or did not get its turn. A later attempt can succeed. */
-const PASSING = /^(08|28|53300|55P03|57P)/
-const NOTED = `coalesce(${SIDE_COMMENT}::jsonb->'local_writes', '{}')`
+const TRANSIENT_ERRORS = /^(08|28|53300|55P03|57P)/
+const RECORDED_WRITES = `coalesce(${SIDE_COMMENT}::jsonb->'local_writes', '{}')`
 
 /**
  * Advances the slots of a cluster that is closed to clients past all its WAL so far, because what the other cluster has sent must not be sent
@@ -28,16 +30,16 @@ export async function skipOwnWal(server: Server, slots: Slots, step: number): Pr
   const position = await closedPosition(server, step)
   if (position === null) return
   for (const [database, slot] of await slotsBehind(server, slots, position)) {
-    const writes = await decode(server, database, slot, position)
+    const writes = await decodeLocalWrites(server, database, slot, position)
     if (writes === null) continue
     if (Object.keys(writes).length > 0)
       await note(
         server,
         'local_writes',
-        `(SELECT jsonb_object_agg(key, value) FROM (SELECT * FROM jsonb_each_text(${NOTED} || ${quoteLiteral(JSON.stringify(writes))}::jsonb)
+        `(SELECT jsonb_object_agg(key, value) FROM (SELECT * FROM jsonb_each_text(${RECORDED_WRITES} || ${quoteLiteral(JSON.stringify(writes))}::jsonb)
           ORDER BY value::pg_lsn DESC LIMIT ${TABLES_MAX}) AS latest)`,
       )
-    await inTurn(
+    await queryUnderReaderLock(
       server,
       database,
       `SELECT pg_catalog.pg_replication_slot_advance(slot_name, '${position}') FROM pg_catalog.pg_replication_slots
@@ -57,9 +59,9 @@ export async function localWrites(server: Server, slots: Slots, step: number): P
   const position = await closedPosition(server, step)
   if (position !== null)
     for (const [database, slot] of await slotsBehind(server, slots, position))
-      tables.push(...Object.keys((await decode(server, database, slot, position)) ?? {}))
+      tables.push(...Object.keys((await decodeLocalWrites(server, database, slot, position)) ?? {}))
   // The recorded writes are read last, because the agent may have advanced a slot in the meantime.
-  const sql = `SELECT key FROM jsonb_each_text(${NOTED}) WHERE value::pg_lsn > ${notedLsn('verified_lsn')}`
+  const sql = `SELECT key FROM jsonb_each_text(${RECORDED_WRITES}) WHERE value::pg_lsn > ${notedLsn('verified_lsn')}`
   const noted = (await server.rows(MAINTENANCE_DATABASE, sql)).map(([table]) => String(table))
   return [...new Set([...tables, ...noted])].sort()
 }
@@ -83,7 +85,12 @@ async function slotsBehind(
 }
 
 /** @returns `null` if the other cluster still reads the slot */
-async function decode(server: Server, database: string, slot: string, position: string): Promise<Writes | null> {
+async function decodeLocalWrites(
+  server: Server,
+  database: string,
+  slot: string,
+  position: string,
+): Promise<Writes | null> {
   const onlyLocal = (await versionOf(server)) < 160_000 ? '' : `, 'origin', 'none'`
   // O, C, I, U, D and T are pgoutput's messages Origin, Commit, Insert, Update, Delete and Truncate. Commits before `closed_lsn` are ignored,
   // because a restart can set a slot back to an LSN at which this cluster still served clients.
@@ -97,16 +104,17 @@ async function decode(server: Server, database: string, slot: string, position: 
     ORDER BY lsn DESC LIMIT ${TABLES_MAX}`
   try {
     // The planner would choose a nested loop, because it expects a few messages where there can be millions.
-    const rows = await inTurn(server, database, `SET LOCAL enable_nestloop = off; ${sql}`)
+    const rows = await queryUnderReaderLock(server, database, `SET LOCAL enable_nestloop = off; ${sql}`)
     return Object.fromEntries(rows.map(([table, lsn]) => [`${database}: ${table}`, String(lsn)]))
   } catch (error) {
-    if (!(error instanceof ServerRefused) || error.sqlState === null || PASSING.test(error.sqlState)) throw error
+    if (!(error instanceof ServerRefused) || error.sqlState === null || TRANSIENT_ERRORS.test(error.sqlState))
+      throw error
     // WAL that cannot be decoded is skipped too, or it would fill the disk. It counts as a local write, which `upgrade verify` can clear.
     return error.sqlState === SLOT_IN_USE ? null : { [`${database}: unknown tables (${error.message})`]: position }
   }
 }
 
-function inTurn(server: Server, database: string, sql: string): Promise<Rows> {
-  const whole = `${IN_TURN}; ${sql}`
+function queryUnderReaderLock(server: Server, database: string, sql: string): Promise<Rows> {
+  const whole = `${TAKE_READER_LOCK}; ${sql}`
   return server.rowsApart?.(database, whole) ?? server.rows(database, whole)
 }

@@ -1,3 +1,6 @@
+// Runs `pg_upgrade --link` on the leader for an in-place major upgrade. To keep the outage short, the new cluster is created and checked while the
+// old one still serves clients.
+
 import { copyFile, rm } from 'node:fs/promises'
 import { availableParallelism } from 'node:os'
 import { join } from 'node:path'
@@ -33,7 +36,7 @@ export interface Prepared {
 
 const LIMIT_MS = 60_000
 /** Selects the settings from other files than the agent's own. In its own file, the agent already leaves out what a version does not know. */
-const FOREIGN_SETTINGS = `SELECT format('%s = %L', name, setting) FROM pg_catalog.pg_file_settings
+const USER_SETTINGS = `SELECT format('%s = %L', name, setting) FROM pg_catalog.pg_file_settings
   WHERE sourcefile <> current_setting('config_file') AND name !~ '^(data_directory|hba_file|ident_file|hosts_file)$' ORDER BY seqno`
 const NO_LOGIN = /^pg_upgrade: (?:connection to (?:server|database)|could not connect)/
 
@@ -47,13 +50,15 @@ export async function prepareNewCluster(
   { place, old, target, logDir }: Omit<Prepared, 'superuser'>,
   signal: AbortSignal,
 ): Promise<Prepared> {
-  const ask = async (sql: string): Promise<string> => (await server.rows(MAINTENANCE_DATABASE, sql)).flat().join('\n')
-  const likeness = parseJson(await ask(`SELECT (${LIKENESS})::text`))
-  if (!isObject(likeness)) throw new Error('the server does not say how it was made')
-  const problem = await initdbLike(likeness, target, place.newData, signal)
+  const queryText = async (sql: string): Promise<string> =>
+    (await server.rows(MAINTENANCE_DATABASE, sql)).flat().join('\n')
+  const initdbOptions = parseJson(await queryText(`SELECT (${LIKENESS})::text`))
+  if (!isObject(initdbOptions)) throw new Error('the server does not say how it was made')
+  const problem = await initdbLike(initdbOptions, target, place.newData, signal)
   if (problem !== null) throw new Error(problem)
+  // The new version's `postgres` reads the user's settings now, so that one that it refuses does not fail the upgrade during the outage.
   const trial = join(place.path, 'trial.conf')
-  await writeFile(trial, await ask(FOREIGN_SETTINGS), { mode: 0o600 })
+  await writeFile(trial, await queryText(USER_SETTINGS), { mode: 0o600 })
   const argv = [join(target.binDir, 'postgres'), '-C', 'port', '-D', place.newData, `--config-file=${trial}`]
   const tried = await runTool(argv, { limitMs: LIMIT_MS, signal, env: { LC_ALL: 'C' }, reasonAt: /\bparameter "/ })
   if (tried.kind === 'failed')
@@ -65,7 +70,7 @@ export async function prepareNewCluster(
   for (const [name, one] of Object.entries(servers))
     await writeFile(join(place.path, `${name}.conf`), printSettings(await forTemporaryServer(settings, one, signal)))
   for (const name of ['pg_hba.conf', 'pg_ident.conf']) await copyFile(join(place.newData, name), join(place.path, name))
-  return { place, old, target, logDir, superuser: textForm(likeness['owner'] ?? '') }
+  return { place, old, target, logDir, superuser: textForm(initdbOptions['owner'] ?? '') }
 }
 
 /**

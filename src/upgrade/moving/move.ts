@@ -1,3 +1,7 @@
+// The cutover and the rollback of a major upgrade by logical replication, as `matriarchctl` runs them. Both move the clients from one cluster to
+// the other without losing a commit. The upgrade record in the DCS says which cluster serves the clients (`record.clients`), and the agent of each
+// leader opens or closes its cluster accordingly.
+
 import { elapsedMs, type Instant, later } from '../../cluster/time.ts'
 import { type Budget, type Clock, pollUntil, withBudget } from '../../ports/clock.ts'
 import { moveBegun, moveCalledOff, moveDone, otherSide, type Side, type UpgradeRecord } from '../core/record.ts'
@@ -32,6 +36,10 @@ export interface MoveStep {
   readonly tookMs: number
 }
 
+/**
+ * `heldMs` is how long clients have waited. `not open yet`: the move is recorded and final, but the other cluster's leader has not yet opened it to
+ * clients.
+ */
 export type Moved =
   | { readonly kind: 'moved'; readonly heldMs: number; readonly steps: readonly MoveStep[] }
   | { readonly kind: 'called off'; readonly reason: string }
@@ -42,7 +50,7 @@ const POLL_MS = 2
  * A pause just before clients are held, and again just after. It keeps other work of the upgrade from prolonging their wait, because both clusters
  * often share their hosts.
  */
-const CALM_MS = 200
+const SETTLE_MS = 200
 const STORE_LIMIT_MS = 5000
 /**
  * How long `matriarchctl` tries to learn the outcome of a failed cutover or rollback. After that, it leaves the matter to the agents, which call
@@ -63,12 +71,13 @@ export async function moveClients(move: Move, stored: StoredRecord): Promise<Mov
   const { record } = stored
   const [from, to] = [sides[record.clients], sides[otherSide(record.clients)]]
   // The slow work is done while clients are still served, so that little is left for the time in which they wait.
-  const unready = await applyRecordOnBoth(from, to)
-  if (unready !== null) return { kind: 'called off', reason: unready }
+  const prepareProblem = await applyRecordOnBoth(from, to)
+  if (prepareProblem !== null) return { kind: 'called off', reason: prepareProblem }
   await copySequences(from.primary, to.primary, record)
+  // The second round skips the WAL that has arrived during the first.
   for (let round = 0; round < 2; round += 1) await to.primary.skipOwnWal(record)
 
-  let held = clock.now()
+  let heldSince = clock.now()
   const steps: MoveStep[] = []
   const step = async <T>(name: string, work: Promise<T>): Promise<T> => {
     const began = clock.now()
@@ -80,16 +89,16 @@ export async function moveClients(move: Move, stored: StoredRecord): Promise<Mov
   try {
     const written = await step(
       'record',
-      inStore(move, (budget) => writeRecord(tree, stored, begun, budget)),
+      withDcsBudget(move, (budget) => writeRecord(tree, stored, begun, budget)),
     )
     if (written.kind === 'refused')
       return { kind: 'called off', reason: 'another client has changed the configuration of the cluster: try again' }
     if (written.kind === 'unknown') throw new Obstacle(`the DCS does not answer: ${written.reason}`)
-    const seen = await step('ready', prepareHold(move, to, begun))
-    held = clock.now()
-    const deadline = later(held, limitMs)
-    const unheld = await step('hold', from.follow())
-    if (unheld !== null) throw new Obstacle(unheld)
+    const begunStored = await step('ready', prepareHold(move, to, begun))
+    heldSince = clock.now()
+    const deadline = later(heldSince, limitMs)
+    const holdProblem = await step('hold', from.follow())
+    if (holdProblem !== null) throw new Obstacle(holdProblem)
     const position = await step('close', awaitLastWrite(move, from.primary, begun.step, deadline))
     await step(
       'drain',
@@ -107,7 +116,7 @@ export async function moveClients(move: Move, stored: StoredRecord): Promise<Mov
     )
     const done = await step(
       'record',
-      inStore(move, (budget) => writeRecord(tree, seen, moveDone(begun), budget)),
+      withDcsBudget(move, (budget) => writeRecord(tree, begunStored, moveDone(begun), budget)),
     )
     if (done.kind !== 'done') throw new Obstacle(done.reason)
   } catch (error) {
@@ -119,9 +128,9 @@ export async function moveClients(move: Move, stored: StoredRecord): Promise<Mov
     }
   }
   const problem = await step('open', to.follow())
-  const heldMs = elapsedMs(held, clock.now())
+  const heldMs = elapsedMs(heldSince, clock.now())
   // The cluster that clients have left begins to subscribe only after they have had time to log in to the other one.
-  await clock.sleep(CALM_MS, move.signal)
+  await clock.sleep(SETTLE_MS, move.signal)
   await from.follow()
   if (problem !== null) return { kind: 'not open yet', reason: problem }
   return { kind: 'moved', heldMs, steps }
@@ -135,8 +144,8 @@ async function prepareHold(move: Move, to: MovingSide, begun: UpgradeRecord): Pr
   const problem = await to.follow()
   if (problem !== null) throw new Obstacle(problem)
   // The new record has woken the agents of the old cluster, and their work should end before clients are held.
-  await move.clock.sleep(CALM_MS, move.signal)
-  const own = await inStore(move, (budget) => readRecord(move.tree, budget))
+  await move.clock.sleep(SETTLE_MS, move.signal)
+  const own = await withDcsBudget(move, (budget) => readRecord(move.tree, budget))
   if (own.kind !== 'done') throw new Obstacle(`the DCS does not answer: ${own.reason}`)
   if (own.value?.record.step !== begun.step) throw new Obstacle('an agent or another command has aborted it')
   return own.value
@@ -211,15 +220,18 @@ async function resolveOutcome(move: Move, begun: UpgradeRecord): Promise<'moved'
   const { clock, tree } = move
   const deadline = later(clock.now(), OUTCOME_LIMIT_MS)
   while (clock.now() < deadline) {
-    const found = await inStore(move, (budget) => readRecord(tree, budget))
+    const found = await withDcsBudget(move, (budget) => readRecord(tree, budget))
     if (found.kind === 'done' && found.value) {
-      const seen = found.value
-      const { record } = seen
+      const begunStored = found.value
+      const { record } = begunStored
       if (record.step < begun.step) return 'called off'
       if (!record.isMoving) return record.clients === begun.clients ? 'called off' : 'moved'
       // Only one write can succeed: either this one, which calls the cutover or rollback off, or an earlier one that completes it and whose
       // answer was lost.
-      if ((await inStore(move, (budget) => writeRecord(tree, seen, moveCalledOff(record), budget))).kind === 'done')
+      if (
+        (await withDcsBudget(move, (budget) => writeRecord(tree, begunStored, moveCalledOff(record), budget))).kind ===
+        'done'
+      )
         return 'called off'
     }
     await clock.sleep(100, new AbortController().signal)
@@ -230,6 +242,6 @@ async function resolveOutcome(move: Move, begun: UpgradeRecord): Promise<'moved'
 }
 
 /** Ignores the abort signal, because `matriarchctl` must finish what it has begun even after an interruption. */
-function inStore<T>({ clock }: Move, work: (budget: Budget) => Promise<T>): Promise<T> {
+function withDcsBudget<T>({ clock }: Move, work: (budget: Budget) => Promise<T>): Promise<T> {
   return withBudget(clock, STORE_LIMIT_MS, new AbortController().signal, work)
 }

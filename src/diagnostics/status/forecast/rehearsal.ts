@@ -24,7 +24,7 @@ export interface RehearsalState {
   readonly text: string
 }
 
-interface Link {
+interface LoginPair {
   readonly from: string
   readonly to: string
   readonly login: RehearsedLogin | undefined
@@ -35,7 +35,7 @@ function loginOf({ members }: ClusterFacts, from: string, to: string): Rehearsed
 }
 
 /** The logins that a change of leader may need between the servers that run. */
-function linksOf(facts: ClusterFacts): readonly Link[] {
+function neededLogins(facts: ClusterFacts): readonly LoginPair[] {
   const running = heardMembers(facts).flatMap(({ name, report }) => (report.state === 'running' ? [name] : []))
   return running.flatMap((from) =>
     possibleUpstreams(facts.view, from)
@@ -53,8 +53,11 @@ function standbysOf(facts: ClusterFacts, primary: string, lost: string): readonl
   return facts.standbysOf(primary, lost).filter((name) => heardMembers(facts).some((one) => one.name === name))
 }
 
-/** Says which standbys are refused by `primary`, if that leaves it none for strict mode. */
-function lockedOut(facts: ClusterFacts, primary: string, lost: string): string | null {
+/**
+ * Says which standbys cannot log in to `primary`, if that leaves it none for strict mode. `lost` is a member that is assumed to have failed, or an
+ * empty text.
+ */
+function whyLockedOut(facts: ClusterFacts, primary: string, lost: string): string | null {
   if (syncMode(facts.settings) === 'off' || minimumSync(facts.settings) === 0) return null
   const standbys = standbysOf(facts, primary, lost)
   const isLocked = standbys.length > 0 && standbys.every((name) => cannotFollow(facts, name, primary))
@@ -63,25 +66,25 @@ function lockedOut(facts: ClusterFacts, primary: string, lost: string): string |
 
 /** Returns why the member would take no commits even after a switchover, as a phrase to follow its name. */
 export function whyNoCommits(facts: ClusterFacts, member: string): string | null {
-  const reason = lockedOut(facts, member, '')
+  const reason = whyLockedOut(facts, member, '')
   return reason && `would take no commits, because ${reason}`
 }
 
 /** Returns a sentence on the refused logins that would leave a successor without a standby, or an empty text. */
 export function lockedOutText(facts: ClusterFacts, leader: string): string {
-  const reasons = successors(facts).flatMap((name) => lockedOut(facts, name, leader) ?? [])
+  const reasons = successors(facts).flatMap((name) => whyLockedOut(facts, name, leader) ?? [])
   return reasons.length === 0 ? '' : `${reasons.join(', and ')}.`
 }
 
 /**
- * Returns why it is unknown when commits would go on after a failover in a synchronous mode: no standby of a successor has got through to it. A
- * refusal in strict mode is no doubt, because commits would then stop.
+ * Returns why it is unknown when commits would go on after a failover in a synchronous mode: every standby of some successor has failed to log in
+ * to it. If all are refused in strict mode, the outcome is not unknown, because commits would stop.
  */
 export function doubtAboutLogins(facts: ClusterFacts, leader: string): string | null {
   for (const primary of successors(facts)) {
     const standbys = standbysOf(facts, primary, leader)
     const isSilent = (name: string): boolean => loginOf(facts, name, primary)?.outcome === 'unanswered'
-    if (standbys.length === 0 || lockedOut(facts, primary, leader) !== null) continue
+    if (standbys.length === 0 || whyLockedOut(facts, primary, leader) !== null) continue
     if (standbys.every((name) => isSilent(name) || cannotFollow(facts, name, primary)))
       return `the last replication login of ${namesText(standbys)} to ${primary} has failed`
   }
@@ -92,14 +95,14 @@ export function doubtAboutLogins(facts: ClusterFacts, leader: string): string | 
 export function refusedLogins(facts: ClusterFacts): readonly Found[] {
   const leader = leaderOf(facts)?.name
   // A standby that does not stream reports the same error itself.
-  const isReported = ({ from, to, login }: Link): boolean =>
+  const isReported = ({ from, to, login }: LoginPair): boolean =>
     heardMembers(facts).some(({ name, report }) =>
       report.problems.some(
         ({ code, text }) =>
           code === 'cannot_reach_leader' && ((name === from && to === leader) || text.includes(login?.error ?? '')),
       ),
     )
-  const refused = linksOf(facts).filter((link) => link.login?.outcome === 'refused' && !isReported(link))
+  const refused = neededLogins(facts).filter((link) => link.login?.outcome === 'refused' && !isReported(link))
   return [...new Set(refused.map(({ login }) => login?.error ?? ''))].map((error): Found => {
     const links = refused.filter(({ login }) => login?.error === error)
     const names = (end: 'from' | 'to'): string => namesText([...new Set(links.map((link) => link[end]))].sort())
@@ -121,7 +124,7 @@ export function refusedLogins(facts: ClusterFacts): readonly Found[] {
   })
 }
 
-/** This is only a note, because the difference may be intended. */
+/** Reports members whose pg_hba.conf differs from the leader's. It has only the severity `note`, because the difference may be intended. */
 export function otherAccessRules(facts: ClusterFacts): Found | null {
   const [leader, others] = [leaderOf(facts), withOtherAccessRules(facts.view)]
   if (!leader || others.length === 0) return null
@@ -137,9 +140,9 @@ export function otherAccessRules(facts: ClusterFacts): Found | null {
 
 /** Returns `null` if there is nothing to rehearse, or no member rehearses. */
 export function rehearsalOf(facts: ClusterFacts): RehearsalState | null {
-  const links = linksOf(facts)
+  const links = neededLogins(facts)
   if (links.length === 0 || !leaderOf(facts) || !facts.members.some(({ report }) => report?.logins)) return null
-  const decided = (result: 'passed' | 'failed', by: readonly Link[]): RehearsalState => {
+  const decided = (result: 'passed' | 'failed', by: readonly LoginPair[]): RehearsalState => {
     const ageMs = Math.max(...by.map(({ login }) => login?.ageMs ?? 0))
     return {
       result,
@@ -149,13 +152,13 @@ export function rehearsalOf(facts: ClusterFacts): RehearsalState | null {
   }
   const refused = links.filter(({ login }) => login?.outcome === 'refused')
   if (refused.length > 0) return decided('failed', refused)
-  const open = links.find(({ login }) => !login || !hasPassed(login))
-  if (!open) return decided('passed', links)
-  const text = `A failover may need ${open.from} to log in to ${open.to}, and whether it can is unknown (${whyUnknown(facts, open)}).`
+  const unproven = links.find(({ login }) => !login || !hasPassed(login))
+  if (!unproven) return decided('passed', links)
+  const text = `A failover may need ${unproven.from} to log in to ${unproven.to}, and whether it can is unknown (${whyUnknown(facts, unproven)}).`
   return { result: 'unknown', ageMs: null, text }
 }
 
-function whyUnknown({ members }: ClusterFacts, { from, login }: Link): string {
+function whyUnknown({ members }: ClusterFacts, { from, login }: LoginPair): string {
   if (login) return login.error || `last tried ${spanText(login.ageMs ?? 0)} ago`
   const rehearses = members.some(({ name, report }) => name === from && report?.logins)
   return rehearses ? 'it has not been tried yet' : `${from} runs Patroni or an older release`

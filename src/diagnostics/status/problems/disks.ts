@@ -4,7 +4,10 @@ import { type Found, type FoundWay, way } from '../advice/ways.ts'
 import type { DiskReport, MemberReport } from '../reading/report.ts'
 import type { StatusCode } from '../status-code.ts'
 
-/* The disk problems of `status`: a disk that is nearly full or soon will be, and what fills it if that is retained WAL or other files. */
+/**
+ * The disk problems of `status`: a disk that is nearly full or soon will be, and what fills it if that is retained WAL or other files. A "way" is a
+ * remedy that `status` proposes.
+ */
 
 /** The share of free space below which `status` warns. */
 export const NEARLY_FULL = 0.05
@@ -39,6 +42,7 @@ export function diskProblems({ disks, problems }: Pick<MemberReport, 'disks' | '
         },
       ]
     }
+    // The agent's own `disk_full` problem is listed already.
     if (publishedText('disk_full') !== undefined) return []
     if (freeBytes >= totalBytes * NEARLY_FULL && (fullInMs === null || fullInMs >= SOON_MS)) return []
     const todo =

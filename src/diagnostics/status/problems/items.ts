@@ -1,4 +1,7 @@
-/** Turns the problems into the items that a person reads: one for each problem, however many members have it. */
+/**
+ * Turns the cluster's problems into the items that `status` and the dashboard show: one for each problem, however many members have it. A problem's
+ * `ways` are its remedies, and its `consequences` are the problems that it has caused.
+ */
 import type { StatusReason } from '../../../cluster/reports/advice-codes.ts'
 import { type Problem, rootCauses, type Severity, shownWays } from '../../../cluster/reports/problem.ts'
 import type { ClusterState } from '../state.ts'
@@ -25,17 +28,18 @@ export interface PlacedCommand {
 }
 
 /** A problem with the code on the left says nothing new beside one of these on the same member. */
-const RESTATES: Readonly<Record<string, readonly string[]>> = {
+const REDUNDANT_BESIDE: Readonly<Record<string, readonly string[]>> = {
   no_stream: ['cannot_reach_leader'],
   not_running: ['cannot_start'],
   commits_wait: ['no_standby', 'clients_not_admitted'],
   disk_full: ['unarchived_wal', 'retained_wal', 'checkpoint_wal'],
 } satisfies Partial<Record<StatusCode, readonly StatusCode[]>>
 
-/** These notes can be the reason why commits wait. */
-const TIMELY_NOTES: readonly string[] = ['not_ready', 'replay_delayed'] satisfies StatusReason[]
+/** Problems of the severity `note` with these reasons stay urgent during an outage, because they can be why commits wait. */
+const URGENT_NOTES: readonly string[] = ['not_ready', 'replay_delayed'] satisfies StatusReason[]
 
 const HEADLINE_MAX = 100
+/** A colon, semicolon or full stop, or an opening parenthesis after whose end the sentence does not go on. */
 const END_OF_STATEMENT = /[:;.] | (?=\((?![^()]*\) [a-z]))/
 const QUANTITY = /\b\d[\d.]* (?:s|min|h|days|[kMGTP]?B)\b/g
 
@@ -57,7 +61,10 @@ function withoutRepetitions(cause: Problem): Problem {
   const all = [cause, ...cause.consequences]
   const addsSomething = ({ code, member }: Problem): boolean =>
     !all.some(
-      (other) => other.member === member && Object.hasOwn(RESTATES, code) && RESTATES[code]?.includes(other.code),
+      (other) =>
+        other.member === member &&
+        Object.hasOwn(REDUNDANT_BESIDE, code) &&
+        REDUNDANT_BESIDE[code]?.includes(other.code),
     )
   const consequences = cause.consequences.filter(addsSomething).map((one) => {
     const ways = one.ways.filter(({ action }) => action !== 'repair_standby' || cause.ways.length === 0)
@@ -66,7 +73,7 @@ function withoutRepetitions(cause: Problem): Problem {
   return { ...cause, consequences }
 }
 
-/** Whether clients cannot write, or something is broken. A screen then gives its room to the remedies. */
+/** Whether clients cannot write, or something is broken. A screen then leaves out minor notes, to make room for the remedies. */
 export function isOutage({ problems, verdict }: Pick<ClusterState, 'problems' | 'verdict'>): boolean {
   return !isAsIntended(verdict) || problems.some(({ severity }) => severity === 'error')
 }
@@ -78,7 +85,7 @@ export function byUrgency(state: Pick<ClusterState, 'problems' | 'verdict'>): {
 } {
   const listed = listedProblems(state)
   const canWait = ({ severity, reason }: Problem): boolean =>
-    isOutage(state) && severity === 'note' && !TIMELY_NOTES.includes(reason)
+    isOutage(state) && severity === 'note' && !URGENT_NOTES.includes(reason)
   return { urgent: listed.filter((one) => !canWait(one)), later: listed.filter(canWait) }
 }
 
@@ -92,12 +99,19 @@ export function placeOf({ ways }: Pick<Problem, 'ways'>, command: string): strin
   return members.length === 0 ? 'on those hosts' : `on ${members.join(', ')}`
 }
 
+/** Groups the problems that differ only in their member and their quantities. */
 export function itemsOf(problems: readonly Problem[]): readonly Item[] {
   const groups = new Map<string, readonly Problem[]>()
   for (const problem of problems) {
     const { code, severity, member, text } = problem
     const advice = shownWays(problem).map((one) => one.text)
-    const kind = JSON.stringify([code, severity, member === null, withoutQuantities(split(text).headline), advice])
+    const kind = JSON.stringify([
+      code,
+      severity,
+      member === null,
+      withoutQuantities(splitHeadline(text).headline),
+      advice,
+    ])
     // If one member has two problems of the same kind, as for two slots, they become separate items.
     let nth = 0
     while (groups.get(`${nth} ${kind}`)?.some((one) => one.member === member)) nth += 1
@@ -108,8 +122,8 @@ export function itemsOf(problems: readonly Problem[]): readonly Item[] {
 
 function itemOf(key: string, first: Problem, others: readonly Problem[]): Item {
   const all = [first, ...others]
-  const { headline, detail } = split(first.text)
-  const hasOneHeadline = others.every(({ text }) => split(text).headline === headline)
+  const { headline, detail } = splitHeadline(first.text)
+  const hasOneHeadline = others.every(({ text }) => splitHeadline(text).headline === headline)
   const details = others.every(({ text }) => text === first.text)
     ? [detail]
     : all.map(({ member, text }) => ownDetail(member, text, hasOneHeadline))
@@ -132,7 +146,7 @@ function itemOf(key: string, first: Problem, others: readonly Problem[]): Item {
 
 /** What one member adds to a shared headline: the quantities that the headline leaves out, and the rest of its text. */
 function ownDetail(member: string | null, text: string, hasOneHeadline: boolean): string {
-  const { headline, detail } = split(text)
+  const { headline, detail } = splitHeadline(text)
   const parts = [...(hasOneHeadline ? [] : (headline.match(QUANTITY) ?? [])), detail].filter((one) => one !== '')
   return parts.length === 0 ? '' : `${member}: ${parts.join(', ')}`
 }
@@ -145,7 +159,7 @@ function withoutQuantities(text: string): string {
  * Splits a problem's text after its first statement into headline and detail. A statement that is too long is cut, and the detail goes on from the
  * cut.
  */
-function split(text: string): { readonly headline: string; readonly detail: string } {
+function splitHeadline(text: string): { readonly headline: string; readonly detail: string } {
   const end = END_OF_STATEMENT.exec(text)
   if (end && end.index > 0 && end.index <= HEADLINE_MAX)
     return { headline: text.slice(0, end.index), detail: text.slice(end.index + end[0].length) }

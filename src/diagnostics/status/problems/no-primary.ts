@@ -1,6 +1,6 @@
 /**
  * Builds the problem that `status` lists when there is no primary and no member can take over. It says who led last, and names first the remedies
- * that lose no commits, and then the remedy that does, with the size of the loss.
+ * (`ways`) that lose no commits, and then the remedy that does, with the size of the loss.
  */
 import { pending } from '../../../cluster/keys/failover-request.ts'
 import { lackWords, lastLeaderOf, provenLack, sharedEnd } from '../../../cluster/keys/last-leader.ts'
@@ -28,17 +28,20 @@ const CANNOT_START: readonly ProblemCode[] = ['cannot_start', 'data_unusable']
 export function waysToPrimary(facts: ClusterFacts): Found | null {
   if (!needsPerson(facts)) return null
   const last = lastLeaderOf(facts.view)
-  const seen = facts.members.find(({ name }) => name === last)
-  if (last !== null && !seen?.report) return seen && isMisaddressed(facts, seen) ? null : absentLeader(facts, last)
+  const lastMember = facts.members.find(({ name }) => name === last)
+  if (last !== null && !lastMember?.report)
+    return lastMember && isMisaddressed(facts, lastMember) ? null : absentLeader(facts, last)
   if (facts.members.every(hasNoData)) return withoutAnyData(facts)
-  if (seen && hasNoData(seen)) return emptyLeader(facts, seen.name)
-  if (seen?.report?.problems.some(({ code }) => CANNOT_START.includes(code))) return downLeader(facts, seen.name)
+  if (lastMember && hasNoData(lastMember)) return emptyLeader(facts, lastMember.name)
+  if (lastMember?.report?.problems.some(({ code }) => CANNOT_START.includes(code)))
+    return downLeader(facts, lastMember.name)
   return noneEligible(facts, last)
 }
 
 /**
- * Whether the cluster has no primary and gets one only if a person acts. It is false in a pause, in a standby cluster, in a replaced or held site
- * and with a failing or outdated DCS. Those cases are reported as problems of their own, and a failover helps in none of them.
+ * Whether the cluster has no primary and gets one only if a person acts. It is false in a pause, in a standby cluster, with a failing or outdated
+ * DCS, and in a site whose partner site has or may have been promoted. Those cases are reported as problems of their own, and a failover helps in
+ * none of them.
  */
 function needsPerson(facts: ClusterFacts): boolean {
   const { view, settings, candidates } = facts
@@ -54,10 +57,10 @@ function absentLeader(facts: ClusterFacts, last: string): Found {
   return {
     reason: 'last_leader_absent',
     severity: 'error',
-    text: lackText(facts, last),
+    text: missingWalText(facts, last),
     ways: [
       startWay(facts, last, 'That loses no commit.'),
-      ...withoutLastLeader(facts, last, `Only if ${last} is lost for good, make sure that it is off, and`),
+      ...fallbackRemedies(facts, last, `Only if ${last} is lost for good, make sure that it is off, and`),
     ],
   }
 }
@@ -66,10 +69,10 @@ function downLeader(facts: ClusterFacts, last: string): Found {
   return {
     reason: 'last_leader_down',
     severity: 'error',
-    text: lackText(facts, last),
+    text: missingWalText(facts, last),
     ways: [
       way('repair', `Repair what keeps PostgreSQL on ${last} from starting. That loses no commit.`, { member: last }),
-      ...withoutLastLeader(facts, last, 'Only if it cannot be repaired,'),
+      ...fallbackRemedies(facts, last, 'Only if it cannot be repaired,'),
     ],
   }
 }
@@ -81,7 +84,7 @@ function emptyLeader(facts: ClusterFacts, last: string): Found {
     text: `${last} led last, and its data directory is empty`,
     ways: [
       way('restore_mount', 'Check its mounts and postgresql.data_dir.', { member: last }),
-      ...withoutLastLeader(facts, last, 'Only if its data are lost for good,'),
+      ...fallbackRemedies(facts, last, 'Only if its data are lost for good,'),
     ],
   }
 }
@@ -117,13 +120,13 @@ function noneEligible(facts: ClusterFacts, last: string | null): Found | null {
     reason: 'no_eligible_member',
     severity: 'error',
     text: `${last === null ? 'no' : `${last} led last, and no`} member may take over by itself: ${why}`,
-    ways: withoutLastLeader(facts, last, 'If this lasts, make sure that no other host runs a primary, and'),
+    ways: fallbackRemedies(facts, last, 'If this lasts, make sure that no other host runs a primary, and'),
   }
 }
 
-function lackText(facts: ClusterFacts, last: string): string {
+function missingWalText(facts: ClusterFacts, last: string): string {
   const best = bestStandby(facts)
-  return lackWords(last, best?.name ?? 'every other member', best ? lackOf(facts, best) : 0)
+  return lackWords(last, best?.name ?? 'every other member', best ? missingWalBytes(facts, best) : 0)
 }
 
 /** The running standby with the most of the cluster's WAL, among those that may be promoted. */
@@ -140,12 +143,12 @@ function bestStandby(facts: ClusterFacts): HeardMember | undefined {
  * How many bytes of the last leader's WAL a standby is certain to lack. This is known only once the standby has found where its WAL ends, because
  * until it has replayed all of its WAL after a start, it has more than it reports.
  */
-function lackOf({ view }: ClusterFacts, { report }: HeardMember): number {
+function missingWalBytes({ view }: ClusterFacts, { report }: HeardMember): number {
   return provenLack(view, { lsn: report.provenLsn ?? null, timeline: report.timeline })
 }
 
 /** The remedies if the last leader does not come back: first to start each member whose WAL position is unknown, and only then a failover. */
-function withoutLastLeader(facts: ClusterFacts, last: string | null, condition: string): readonly FoundWay[] {
+function fallbackRemedies(facts: ClusterFacts, last: string | null, condition: string): readonly FoundWay[] {
   const best = bestStandby(facts)
   // The sync key also names members whose member keys expired before the reporting member's agent started.
   const unlisted = facts.view.sync.voters.filter(
@@ -160,7 +163,7 @@ function withoutLastLeader(facts: ClusterFacts, last: string | null, condition: 
   const failover = way('failover', `${condition} fail over to ${best.name}.`, {
     member: best.name,
     command: commandLine`matriarchctl failover ${facts.scope} --candidate ${best.name}`,
-    loses: commitLoss(`that ${best.name} lacks`, lackOf(facts, best), 'at_least'),
+    loses: commitLoss(`that ${best.name} lacks`, missingWalBytes(facts, best), 'at_least'),
   })
   return [...others, failover]
 }

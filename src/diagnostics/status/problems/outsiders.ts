@@ -27,9 +27,12 @@ const OFTEN_SHARED: readonly ProblemCode[] = [
 /** Returns the problems that are listed once for the cluster, and not for each member. */
 export function commonProblems(facts: ClusterFacts): readonly MemberProblem[] {
   const [first, ...others] = heardMembers(facts).map(({ report }) => report.problems)
-  const isOfAll = ({ code, text }: MemberProblem): boolean =>
+  const isReportedByAll = ({ code, text }: MemberProblem): boolean =>
     OFTEN_SHARED.includes(code) && others.length > 0 && others.every((list) => list.some((one) => one.text === text))
-  return [...SHARED_PROBLEMS.flatMap((code) => sharedProblem(facts, code) ?? []), ...(first?.filter(isOfAll) ?? [])]
+  return [
+    ...SHARED_PROBLEMS.flatMap((code) => sharedProblem(facts, code) ?? []),
+    ...(first?.filter(isReportedByAll) ?? []),
+  ]
 }
 
 /**

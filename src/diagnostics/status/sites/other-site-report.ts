@@ -1,4 +1,7 @@
-/* A leader's report on the other site, as it travels in `GET /dashboard/member`, and the part of the cluster's state that shows it. */
+/**
+ * With `partner_site`, the leader polls the cluster in the other site. This file writes and reads its report on that site, which travels in `GET
+ * /dashboard/member`, and words the line "Other site" of `status`.
+ */
 import type { JsonObject } from '../../../cluster/text/json.ts'
 import { bytesText, spanText } from '../../../cluster/text/quantities.ts'
 import { type OtherSiteReport, SITE_FAULTS, type SiteLag } from '../../../ports/other-site.ts'
@@ -18,6 +21,7 @@ export function otherSiteDocument({ name, role, leader, lag, fault, archives, cl
       major: fault.major,
     },
     archives,
+    // `closure` says why this site would stay closed to clients after a restart. With `null` it would open.
     ...(closure !== undefined && { restart: { closes: closure !== null, reason: closure } }),
   }
 }

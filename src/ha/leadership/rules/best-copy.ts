@@ -32,6 +32,8 @@ export const betterCopyStarts: RaceRule = {
     if (position === null || startSeenAt === null || isSyncActive(facts)) return null
     // A leader that has just given up the lock is being replaced, and the failover does not wait while it reads its WAL.
     const replaced = facts.isFirstVacancy ? null : formerLeader(facts)
+    // `startsFrom` is set for a member whose agent is about to start its server: the WAL position, or `null` if that is not read yet. While
+    // `isMeasuring`, the real end of its WAL may be later. A member that the `failsafe` key leaves out cannot lead, so it is not waited for.
     const better = answers.find(
       (peer) =>
         peer.kind === 'unreachable' &&
@@ -52,18 +54,21 @@ export const betterCopyStarts: RaceRule = {
 
 /** @returns the result of comparing this member with `rivals`; `undecided`: none of them speaks against it */
 export function compareWith(facts: RaceFacts, rivals: readonly KnownMember[], former: string | null): Ruling {
-  const found = comparison(facts, rivals, former)
-  if (!found) return waitWithoutEnd('own position', 'PostgreSQL does not say how far it is')
-  const { result, considered } = found
+  const compared = comparison(facts, rivals, former)
+  if (!compared) return waitWithoutEnd('own position', 'PostgreSQL does not say how far it is')
+  const { result, considered } = compared
   if (result.won) return { verdict: 'undecided', notes: result.notes, considered }
-  const waiting = waitAfter(result, facts)
+  const waiting = waitAfterLosing(result, facts)
   // A running standby may still be finding the end of its WAL. Nothing in the DCS changes when it has done so, so this member has to poll.
-  const isProofDue = facts.answers.some((peer) => peer.kind === 'unreachable' && peer.startsFrom === null)
-  return { ...(isProofDue ? polling(facts.now, waiting) : waiting), notes: result.notes, considered }
+  const isPeerMeasuringWal = facts.answers.some((peer) => peer.kind === 'unreachable' && peer.startsFrom === null)
+  return { ...(isPeerMeasuringWal ? polling(facts.now, waiting) : waiting), notes: result.notes, considered }
 }
 
-/** A tie ends with time. A lack of WAL or of votes never does. */
-function waitAfter({ because, lostTo }: Comparison & { readonly won: false }, facts: RaceFacts): Ruling {
+/**
+ * Chooses how long this member waits after it has lost the comparison. A wait for a member that should take the lock (`lostTo`) has a limit. A wait
+ * for a running primary, or for WAL or votes that this member lacks, has none.
+ */
+function waitAfterLosing({ because, lostTo }: Comparison & { readonly won: false }, facts: RaceFacts): Ruling {
   if (lostTo === 'primary') return waitWithoutEnd('living primary', because)
   const bounded =
     lostTo === 'equal-in-preferred-site'
@@ -72,7 +77,11 @@ function waitAfter({ because, lostTo }: Comparison & { readonly won: false }, fa
   return bounded ?? waitWithoutEnd('acknowledged commits', because)
 }
 
-/** `null`: this member does not know its own position. */
+/**
+ * Compares this member with the answers of `rivals`, and says for the journal how each member fared.
+ * @param former the last leader
+ * @returns `null` if this member does not know its own WAL position
+ */
 export function comparison(
   facts: RaceFacts,
   rivals: readonly KnownMember[],
@@ -105,13 +114,13 @@ export function comparison(
 /** The journal's entries for the members that were not asked, because they have the tag `nofailover` or are not synchronous. */
 function leftOutOfTheRace(facts: RaceFacts, rivals: readonly KnownMember[]): readonly Considered[] {
   const { view, name: self, answers } = facts
-  const settled = new Set([self, ...answers.map(({ name }) => name)])
+  const accountedFor = new Set([self, ...answers.map(({ name }) => name)])
   const notAllowed = rivals
-    .filter(({ name, address, isNofailover }) => address && isNofailover && !settled.has(name))
+    .filter(({ name, address, isNofailover }) => address && isNofailover && !accountedFor.has(name))
     .map(({ name }): Considered => ({ member: name, verdict: 'not-allowed' }))
   if (!isSyncActive(facts)) return notAllowed
   const asynchronous = view.members
-    .filter(({ name }) => !settled.has(name) && !isSyncMember(view.sync, name))
+    .filter(({ name }) => !accountedFor.has(name) && !isSyncMember(view.sync, name))
     .map(({ name }): Considered => ({ member: name, verdict: 'not-synchronous' }))
   return [...notAllowed, ...asynchronous]
 }

@@ -1,3 +1,6 @@
+// Lists which rules a standby must pass before it takes the free leader lock. They protect against a second primary and against lost commits, and a
+// manual failover or a switchover waives some of them.
+
 import type { OwnFacts, RaceFacts } from '../facts/facts.ts'
 import { bestCopy, betterCopyStarts } from './best-copy.ts'
 import { catchUpFirst } from './catch-up.ts'
@@ -30,8 +33,11 @@ import { decide, type Verdict } from './rule.ts'
 import { hasShutdownWal } from './shutdown-wal.ts'
 import { slotsGoFirst } from './slot-rules.ts'
 /**
- * The kind of election for a free lock. An operator's request changes which member may take the lock, and what that member must prove. `open`: there
- * is no request. `ordered-…`: a manual failover. `switchover`: a switchover that names another candidate, or none.
+ * The kind of election for a free lock. An operator's request changes which member may take the lock, and what that member must prove.
+ * - `open`: there is no request, so any member may win.
+ * - `ordered-to-me`, `ordered-to-another`: a manual failover to this member, or to another.
+ * - `switchover-to-me`: a switchover to this member.
+ * - `switchover`: a switchover that names another candidate, or none.
  */
 export type Contest = 'open' | 'ordered-to-me' | 'ordered-to-another' | 'switchover-to-me' | 'switchover'
 
@@ -42,7 +48,10 @@ export function contestOf({ request, name }: Pick<OwnFacts, 'request' | 'name'>)
   return request.candidate === name ? 'switchover-to-me' : 'switchover'
 }
 
-/** The rules of each contest, in the order in which they are asked. The first rule that decides ends the election. */
+/**
+ * The rules of each contest, in the order in which they are asked. The first rule that decides ends the election. Each rule states, where it is
+ * declared, what it demands (`name`) and what would go wrong without it (`prevents`).
+ */
 export const RACE_RULES: Readonly<Record<Contest, readonly RaceRule[]>> = {
   open: [
     consentFromBeforeTheStart,

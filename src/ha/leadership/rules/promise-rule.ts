@@ -1,9 +1,10 @@
 /**
- * A vote in the race binds the voter to nothing: it goes on confirming the old primary's WAL, and that primary may only have been frozen. So the
- * winner counts the votes again while it holds the lock, and now counts only the voters that have switched to following it.
+ * In quorum mode, a candidate needs the votes of enough synchronous standbys (voters) that have no more WAL than itself. But such a vote binds
+ * the voter to nothing: it goes on confirming the old primary's WAL, and that primary may only have been frozen. So the winner counts again while
+ * it holds the lock. It now counts only "promises": votes of the voters that have switched to following it.
  *
- * Invariant: when the promotion begins, the old primary has too few standbys left to acknowledge a commit that the winner lacks. A voter
- * streams from the old primary again only after that primary has taken the lock again.
+ * Invariant: when the promotion begins, the old primary has too few standbys left to acknowledge a commit that the winner lacks. A voter streams
+ * from the old primary again only after that primary has taken the lock again.
  */
 
 import { isSyncLeader, isSyncMember, type SyncState, votesNeeded } from '../../../cluster/keys/sync-state.ts'
@@ -45,13 +46,14 @@ export function hasOldPrimaryEnded(
     .some((peer) => wasWinnerPromoted(view, peer.kind === 'reachable' ? [peer] : []))
 }
 
+/** Decides whether the winner of the lock has enough promises to promote. If the old primary is known to have stopped, every vote counts as one. */
 export function judgePromises({ name, sync, position, reserved, answers, hasEnded }: PromiseFacts): PromiseVerdict {
   const voters = answers.filter((peer) => peer.kind === 'reachable').filter((peer) => isSyncMember(sync, peer.name))
-  const behind = voters.filter(
+  const notAhead = voters.filter(
     (peer) => peer.inRecovery && !isAhead(peer, position) && isConfirming(peer, { ...position, reserved }),
   )
   // Patroni and older releases do not report which member they follow, so their votes count without that check.
-  const promised = behind.filter(({ follows }) => hasEnded || follows === undefined || follows === name)
+  const promised = notAhead.filter(({ follows }) => hasEnded || follows === undefined || follows === name)
   const needed = votesNeeded(sync, name)
   if (promised.length >= needed) return { kind: 'promote' }
   const ahead = voters.find((peer) => !peer.inRecovery || isAhead(peer, position))
@@ -60,7 +62,7 @@ export function judgePromises({ name, sync, position, reserved, answers, hasEnde
   const count = `${promised.length} of ${needed} voters have stopped confirming the WAL of ${sync.leader}`
   if (missing.length === 0) return { kind: 'give up', because: `${count}, and the sync key names no other` }
   const reasons = missing.map((voter) =>
-    behind.some((peer) => peer.name === voter)
+    notAhead.some((peer) => peer.name === voter)
       ? `${voter} may need access to the DCS for that`
       : `${voter} reports no WAL position that counts as a vote`,
   )

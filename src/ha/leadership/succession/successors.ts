@@ -18,8 +18,8 @@ export type SuccessorSearch = Pick<
 >
 
 /**
- * The question of a primary that has failed, and stops without an operator's request. A request that is scheduled for later must not narrow the
- * election.
+ * What to ask `judgeSuccession` for a primary that has failed, and stops without an operator's request. It ignores any request, because one that is
+ * scheduled for later must not narrow the election.
  */
 export function failoverQuestion({
   view,
@@ -29,14 +29,15 @@ export function failoverQuestion({
   return { view, settings, name, request: null, becomes: 'stopped' }
 }
 
-/** The question of a leader that follows the request which is due, and then starts again as a standby. */
+/** What to ask `judgeSuccession` for a leader that carries out the switchover or failover request that is due, and then starts again as a standby. */
 export function handoverQuestion(c: Pick<Cycle, 'name' | 'view' | 'settings' | 'clock'>): SuccessionQuestion {
   return { ...failoverQuestion(c), request: requestInForce(c), becomes: 'standby' }
 }
 
 /**
- * Why the request that is due cannot be carried out; `null`: it can. A manual failover is the way out of any state, so it needs no standby for
- * the successor's commits. Nor does a switchover in a pause, in which no agent makes commits wait.
+ * Why the request that is due cannot be carried out; `null`: it can. A switchover needs a successor that could also commit (`writers`), and not
+ * only win the election (`winners`). A manual failover needs only a winner, because it is the way out of any state. So does a switchover in a
+ * pause, in which no agent makes commits wait.
  */
 export async function handoverObstacle(c: SuccessorSearch): Promise<string | null> {
   const question = handoverQuestion(c)
@@ -53,16 +54,16 @@ export async function handoverObstacle(c: SuccessorSearch): Promise<string | nul
 /** Whether another member could take over from a primary that is down, by an election or by the request that is due. */
 export async function isFailoverPossible(c: SuccessorSearch): Promise<boolean> {
   const [question, request] = [failoverQuestion(c), requestInForce(c)]
-  if (request && logSuccession(c, await firstSuccessor(c, { ...question, request }))) return true
-  return logSuccession(c, await firstSuccessor(c, question))
+  if (request && logSuccession(c, await askAndJudge(c, { ...question, request }))) return true
+  return logSuccession(c, await askAndJudge(c, question))
 }
 
-/** Whether a member that has not failed yet could take the lock from this one, which cannot be promoted. */
+/** For a member that holds the lock but cannot be promoted: whether another member, whose own promotion has not failed yet, could take over. */
 export async function hasUntriedSuccessor(
   c: SuccessorSearch,
   terms: Partial<Pick<SuccessionQuestion, 'requiredLsn' | 'requiredTimeline' | 'becomes'>>,
 ): Promise<boolean> {
-  const succession = await firstSuccessor(c, { ...failoverQuestion(c), ...terms, isUnpromoted: true })
+  const succession = await askAndJudge(c, { ...failoverQuestion(c), ...terms, isUnpromoted: true })
   return hasWinner(succession) && logSuccession(c, succession)
 }
 
@@ -72,14 +73,14 @@ export async function successionAt(
   requiredLsn: Lsn,
   becomes: SuccessionQuestion['becomes'],
 ): Promise<Succession> {
-  const succession = await firstSuccessor(c, { ...handoverQuestion(c), requiredLsn, becomes })
+  const succession = await askAndJudge(c, { ...handoverQuestion(c), requiredLsn, becomes })
   if (hasWinner(succession)) logSuccession(c, { ...succession, notes: [] })
   return succession
 }
 
 export const hasWinner = ({ winners }: Succession): boolean => winners.length > 0
 
-async function firstSuccessor(c: SuccessorSearch, question: SuccessionQuestion): Promise<Succession> {
+async function askAndJudge(c: SuccessorSearch, question: SuccessionQuestion): Promise<Succession> {
   return judgeSuccession(question, await askForSuccession(c, question))
 }
 

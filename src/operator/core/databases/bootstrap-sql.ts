@@ -1,4 +1,7 @@
-/** Reads `spec.bootstrapSQL`, and decides `status.bootstrapSQL`, which says whether the scripts are still to run. */
+/**
+ * A manifest can name SQL scripts that run once in a new cluster. This file reads `spec.bootstrapSQL`, decides `status.bootstrapSQL`, which says
+ * whether the scripts are still to run, and words their errors.
+ */
 import type { JsonObject } from '../../../cluster/text/json.ts'
 import { textAt } from '../fields.ts'
 import type { BootstrapScript, ClusterSpec } from '../manifest/manifest.ts'
@@ -10,17 +13,17 @@ const KEY = /^[-.\w]{1,253}$/
 
 export function readBootstrapSql(spec: FieldReader): readonly BootstrapScript[] {
   return spec.parts('bootstrapSQL').flatMap((entry) => {
-    const needed = (part: FieldReader, key: string, form: RegExp, expected: string): string => {
+    const requiredText = (part: FieldReader, key: string, form: RegExp, expected: string): string => {
       if (!part.has(key)) part.complain(key, 'is missing')
       return part.text(key, form, expected) ?? ''
     }
-    const database = needed(entry, 'database', /^[^\0]{1,63}$/, 'the name of a database')
+    const database = requiredText(entry, 'database', /^[^\0]{1,63}$/, 'the name of a database')
     const sources = Object.entries(SOURCES).filter(([field]) => entry.has(field))
     if (sources.length !== 1) entry.complain('', 'needs either configMapKeyRef or secretKeyRef')
     return sources.map(([field, kind]) => {
       const source = entry.part(field)
-      const name = needed(source, 'name', SECRET_NAME, `the name of a ${kind}`)
-      return { field: entry.path, database, kind, name, key: needed(source, 'key', KEY, `a key of that ${kind}`) }
+      const name = requiredText(source, 'name', SECRET_NAME, `the name of a ${kind}`)
+      return { field: entry.path, database, kind, name, key: requiredText(source, 'key', KEY, `a key of that ${kind}`) }
     })
   })
 }

@@ -8,7 +8,12 @@ const SERVICE_NAME_MAX = 63
 
 /** Finds fields that are valid by themselves but contradict each other. */
 export function contradictions(name: string, spec: ClusterSpec): readonly FieldProblem[] {
-  return [...tooFewMembers(spec), ...requestsAboveLimits(spec), ...longPoolerName(name, spec), ...unverifiable(spec)]
+  return [
+    ...tooFewMembers(spec),
+    ...requestsAboveLimits(spec),
+    ...longPoolerName(name, spec),
+    ...tlsVerificationConflicts(spec),
+  ]
 }
 
 /**
@@ -32,7 +37,7 @@ function requestsAboveLimits({ resources }: ClusterSpec): readonly FieldProblem[
   })
 }
 
-function unverifiable({ pod, standby, parameters }: ClusterSpec): readonly FieldProblem[] {
+function tlsVerificationConflicts({ pod, standby, parameters }: ClusterSpec): readonly FieldProblem[] {
   if (!pod.verifiesServers) return []
   const obstacles = [
     ...(pod.tls && pod.tls.caFile === null ? ['needs spec.tls.caFile'] : []),

@@ -35,6 +35,7 @@ export interface Manifest {
   readonly labels: Readonly<Record<string, string>>
   /** The object has a deletion timestamp, and waits for the operator's finalizer. */
   readonly isDeleted: boolean
+  /** The annotations that the settings demand before the cluster may be deleted, and that it still lacks. */
   readonly deletionAwaits: readonly string[]
   /** Deletion protection applies, or the settings demand annotations before the cluster may be deleted. */
   readonly isGuarded: boolean
@@ -78,11 +79,13 @@ export interface ClusterSpec {
   readonly bootstrapSql: readonly BootstrapScript[]
   /** Maps each database to its owner. */
   readonly databases: ReadonlyMap<string, string>
+  /** `spec.preparedDatabases`. */
   readonly prepared: readonly PreparedDatabase[]
   /** The cluster accepts objects of the kind `Database` from these namespaces, with these extensions. */
   readonly databaseObjects: Readonly<Record<'namespaces' | 'extensions', readonly string[]>>
   /** The key is the user's name. The operator's settings decide for users that are not listed. */
   readonly rotation: ReadonlyMap<string, RotationWay>
+  /** The maintenance windows. */
   readonly windows: readonly Window[]
   readonly services: ServicesSpec
   readonly pod: PodSpec
@@ -167,6 +170,7 @@ export interface PodSpec {
   readonly volumes: readonly JsonObject[]
   readonly tolerations: readonly Json[]
   readonly nodeAffinity: Json | null
+  /** The pods' topology spread constraints. */
   readonly spread: readonly Json[]
   readonly scheduler: string | null
   readonly priorityClass: string | null

@@ -27,7 +27,7 @@ export function readPodOptions(spec: FieldReader): PodOptions {
  * Selectors use these labels: those of poolers, those that Kubernetes' controllers set, and `critical-operation`, which agents set during a
  * bootstrap.
  */
-const SELECTING =
+const SELECTOR_LABELS =
   /^(connection-pooler|critical-operation|controller-revision-hash|pod-template-hash|controller-uid|job-name|(statefulset|apps|batch)\.kubernetes\.io\/.*)$/
 
 /**
@@ -39,7 +39,7 @@ export function podOptionsWithin(
   settings: Settings,
 ): { readonly options: PodOptions; readonly notes: readonly string[] } {
   const ours = [...Object.keys(settings.cluster_labels), settings.cluster_name_label, settings.pod_role_label]
-  const dropped = Object.keys(labels).filter((key) => ours.includes(key) || SELECTING.test(key))
+  const dropped = Object.keys(labels).filter((key) => ours.includes(key) || SELECTOR_LABELS.test(key))
   const named = [...pullSecrets, ...listOf(settings.image_pull_secrets)]
   // Kubernetes gives a pod the pull secrets of its service account only if the pod has none of its own.
   const ofAccount = named.length === 0 ? [] : listAt(settings.pod_service_account_definition[0], 'imagePullSecrets')

@@ -8,13 +8,13 @@ import type { Manifest } from './manifest.ts'
  * ignored.
  */
 export function refusedFields(manifest: Manifest, problems: readonly MemberProblem[]): readonly string[] {
-  const told = problems.flatMap((problem) => {
+  const lines = problems.flatMap((problem) => {
     const fields = fieldsOf(manifest, problem).filter(
       (field) => !manifest.ignored.some((one) => one.startsWith(`${field} `)),
     )
     return fields.length === 0 ? [] : [`${fields.join(', ')}: ${inManifestTerms(problem.text)}`]
   })
-  return [...new Set(told)]
+  return [...new Set(lines)]
 }
 
 function fieldsOf({ spec }: Manifest, { code, text }: MemberProblem): readonly string[] {

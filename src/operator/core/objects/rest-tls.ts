@@ -1,3 +1,5 @@
+// The parts of the pods' specifications that put TLS on the agents' REST API, and let poolers, probes and Prometheus use it.
+
 import { isObject, type Json, type JsonObject } from '../../../cluster/text/json.ts'
 import type { Manifest } from '../manifest/manifest.ts'
 import { podsService, restSecret } from '../names.ts'

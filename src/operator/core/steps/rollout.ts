@@ -16,6 +16,7 @@ export interface Pod {
   readonly isReady: boolean
   /** The container of the agent and PostgreSQL is ready, even if a sidecar keeps the pod from being ready. */
   readonly isServerReady?: boolean
+  /** The pod is terminating. */
   readonly isEnding: boolean
   /** Its node is being drained. */
   readonly mustMove: boolean
@@ -59,7 +60,7 @@ export interface Member {
   readonly problem?: string
   /** Why it runs with its last good parameters instead of the configured ones. */
   readonly fallback?: string
-  /** Whether it could take over as the leader, according to the agents' forecast. */
+  /** Whether it could take over if the leader were lost, as the agents forecast it. */
   readonly fitness?: 'fit' | 'unfit' | 'unknown'
   /** Logical slots for which the leader would refuse a switchover to it. */
   readonly unreadySlots?: readonly string[]
@@ -83,6 +84,7 @@ export interface RolloutFacts {
   readonly isSynchronous: boolean
   /** Which members the disruption budgets keep from eviction. */
   readonly protects?: Protection
+  /** The members that wait for a restart because of changed parameters. */
   readonly restarts: readonly WaitingMember[]
   /** The dynamic configuration has just changed, so `restarts` may still lack members. */
   readonly isSpreading: boolean
@@ -137,21 +139,21 @@ const CAUGHT_UP_BYTES = 16 * 1024 * 1024
  * No working pod is removed until all others stream again, so that a failure never meets a cluster whose copies are all being rebuilt.
  */
 export function nextStep(facts: RolloutFacts): RolloutStep {
-  const { pods, members, wanted, replicas: kept } = facts
-  if (wanted === 0 && kept > 0) return { kind: 'scale', to: 0 }
+  const { pods, members, wanted, replicas: currentSize } = facts
+  if (wanted === 0 && currentSize > 0) return { kind: 'scale', to: 0 }
   const leader = members?.find(({ isLeader }) => isLeader)
   const leaderPod = pods.find(({ name }) => name === leader?.name)
-  const away = drainStep(facts)
-  if (away.kind === 'switchover') return away
-  const ending = pods.find(({ isEnding, ordinal }) => isEnding || ordinal >= kept)
+  const drain = drainStep(facts)
+  if (drain.kind === 'switchover') return drain
+  const terminating = pods.find(({ isEnding, ordinal }) => isEnding || ordinal >= currentSize)
   // A terminating pod does not block a scale-up, because a pod on a lost node never ends, and the cluster then needs a new member. Only the pods
   // that an earlier scale-down removes have to end first.
-  const mayGrow = wanted > kept && pods.every(({ ordinal }) => ordinal < kept)
-  if (ending && !mayGrow) return waitForPod(ending)
+  const mayGrow = wanted > currentSize && pods.every(({ ordinal }) => ordinal < currentSize)
+  if (terminating && !mayGrow) return waitForPod(terminating)
   // Any member of a stopped cluster may be the only one with the last commits. So all of them start before the cluster shrinks.
-  if (wanted > kept) return { kind: 'scale', to: Math.max(wanted, facts.stoppedWith ?? 0) }
+  if (wanted > currentSize) return { kind: 'scale', to: Math.max(wanted, facts.stoppedWith ?? 0) }
   if (wanted === 0) return { kind: 'nothing' }
-  const step = wanted < kept ? scaleDownStep(facts, leaderPod) : updateStep(facts, leaderPod)
+  const step = wanted < currentSize ? scaleDownStep(facts, leaderPod) : updateStep(facts, leaderPod)
   if (!facts.isPaused || step.kind === 'nothing') return step
   return { kind: 'wait', reason: 'the cluster is paused', isForPods: step.kind === 'wait' && step.isForPods === true }
 }
@@ -214,9 +216,10 @@ const OUTDATED = 'its template has changed'
  * changed parameters.
  */
 function updateStep(facts: RolloutFacts, leaderPod: Pod | undefined): RolloutStep {
-  const { pods, members, replicas: kept } = facts
+  const { pods, members, replicas: currentSize } = facts
   const outdated = pods.filter((pod) => !pod.isCurrent && pod !== leaderPod)
-  // Replacing a pod that does not work loses nothing, and it may be the old template that keeps the pod from working.
+  // Replacing a pod that does not work loses nothing, and it may be the old template that keeps the pod from working. A pod that is not ready
+  // although its member is healthy is replaced here only if all other members are healthy too.
   const broken = outdated.find(
     ({ name, isReady }) =>
       !isReady && (!isHealthy(facts, name) || pods.every((pod) => pod.name === name || isHealthy(facts, pod.name))),
@@ -225,8 +228,8 @@ function updateStep(facts: RolloutFacts, leaderPod: Pod | undefined): RolloutSte
   if (broken && (leaderPod || isDown)) return { kind: 'replace', pod: broken, reason: OUTDATED }
   // With `ordered_ready`, Kubernetes creates a pod only when the earlier ones are ready.
   const isDue = pods.every(({ isReady }) => isReady)
-  if (pods.length < kept)
-    return podTroubleWait(`${pods.length} of ${kept} pods are there`, isDue ? REFUSAL_MS : undefined)
+  if (pods.length < currentSize)
+    return podTroubleWait(`${pods.length} of ${currentSize} pods are there`, isDue ? REFUSAL_MS : undefined)
   // The old template may also keep a replica from streaming, for example with an outdated replication password. Such replicas are replaced one at a
   // time, each once the previous one streams.
   const cutOff = outdated.filter((pod) => members?.some(({ name, isCutOff }) => name === pod.name && isCutOff))
@@ -234,19 +237,22 @@ function updateStep(facts: RolloutFacts, leaderPod: Pod | undefined): RolloutSte
     return { kind: 'replace', pod: cutOff[0], reason: OUTDATED }
   // The new template may be the repair of a sidecar. So the update does not wait for the leader's old pod, as long as the leader itself works.
   // The exception is a pod that has to be ready before Kubernetes would create a deleted replica again.
-  const precedesOthers = ({ ordinal }: Pod): boolean => facts.isOrdered === true && ordinal < kept - 1
-  const awaited = pods.filter((pod) => pod.isCurrent || !leadsWell(facts, pod) || precedesOthers(pod))
+  const precedesOthers = ({ ordinal }: Pod): boolean => facts.isOrdered === true && ordinal < currentSize - 1
+  const awaited = pods.filter((pod) => pod.isCurrent || !isWorkingLeader(facts, pod) || precedesOthers(pod))
   const obstacle = whyNotCaughtUp(facts, awaited)
   if (obstacle !== null) return obstacle
   if (!leaderPod) return podTroubleWait('no member is the leader')
   if (facts.hold) return facts.hold
-  const shaky = pods.find(({ isCurrent, recentCrash }) => isCurrent && recentCrash)
-  if (shaky && pods.some(({ isCurrent }) => !isCurrent))
-    return podTroubleWait(`pod ${shaky.name} has to keep running first: ${shaky.recentCrash}`, START_MS)
+  const recentlyCrashed = pods.find(({ isCurrent, recentCrash }) => isCurrent && recentCrash)
+  if (recentlyCrashed && pods.some(({ isCurrent }) => !isCurrent))
+    return podTroubleWait(
+      `pod ${recentlyCrashed.name} has to keep running first: ${recentlyCrashed.recentCrash}`,
+      START_MS,
+    )
   const [next] = outdated.sort((a, b) => lagOf(facts, b.name) - lagOf(facts, a.name) || b.ordinal - a.ordinal)
   if (next) return { kind: 'replace', pod: next, reason: OUTDATED }
-  if (leaderPod.isCurrent && !leaderPod.mustMove) return restart(facts)
-  if (leaderPod.isCurrent && isEvictable(facts)) return restart(facts)
+  if (leaderPod.isCurrent && !leaderPod.mustMove) return restartStep(facts)
+  if (leaderPod.isCurrent && isEvictable(facts)) return restartStep(facts)
   if (leaderPod.isCurrent && !facts.isInWindow)
     return { kind: 'wait', reason: `${leaderPod.name} leaves its drained node in the next of spec.maintenanceWindows` }
   const reason = leaderPod.mustMove ? DRAINED : OUTDATED
@@ -255,13 +261,13 @@ function updateStep(facts: RolloutFacts, leaderPod: Pod | undefined): RolloutSte
 }
 
 /** The leader's agent has to answer too, because the member key and the container's status can both outlive the agent. */
-function leadsWell({ members }: RolloutFacts, { name, isServerReady = false, node }: Pod): boolean {
+function isWorkingLeader({ members }: RolloutFacts, { name, isServerReady = false, node }: Pod): boolean {
   const leader = members?.find((member) => member.isLeader && member.name === name)
   return leader !== undefined && leader.isHealthy && !leader.isOutOfReach && isServerReady && !isNotReady(node)
 }
 
 /** Restarts happen only in a healthy cluster, so a value with which PostgreSQL does not start is tried on one member at most. */
-function restart({ restarts, isSpreading, members }: RolloutFacts): RolloutStep {
+function restartStep({ restarts, isSpreading, members }: RolloutFacts): RolloutStep {
   if (isSpreading) return { kind: 'wait', reason: 'the members are reading the configuration' }
   const failed = members?.find(({ fallback }) => fallback)
   if (failed) return { kind: 'wait', reason: `member ${failed.name}: ${failed.fallback}`, isOverdue: true }
@@ -272,11 +278,12 @@ function restart({ restarts, isSpreading, members }: RolloutFacts): RolloutStep 
 
 /** Kubernetes removes the pods with the highest ordinals, even if one of them is the leader. So the leader has to move first. */
 function scaleDownStep(facts: RolloutFacts, leaderPod: Pod | undefined): RolloutStep {
-  const { wanted, pods, replicas: kept } = facts
+  const { wanted, pods, replicas: currentSize } = facts
   if (!leaderPod) return podTroubleWait('no member is the leader: it is not known which pods can go')
   const below = (limit: number): readonly Pod[] => pods.filter(({ ordinal }) => ordinal < limit)
-  const healthy = (some: readonly Pod[]): number => some.filter(({ name }) => isHealthy(facts, name)).length
-  if (healthy(below(wanted)) < Math.min(wanted, healthy(pods))) {
+  const countHealthy = (some: readonly Pod[]): number => some.filter(({ name }) => isHealthy(facts, name)).length
+  // No pod is removed while those that stay have fewer healthy members than the smaller cluster could have.
+  if (countHealthy(below(wanted)) < Math.min(wanted, countHealthy(pods))) {
     const wait = whyNotCaughtUp(facts, below(wanted)) ?? podTroubleWait('a pod is missing', REFUSAL_MS)
     return { ...wait, reason: `no good copy goes before those that stay are well: ${wait.reason}` }
   }
@@ -286,7 +293,7 @@ function scaleDownStep(facts: RolloutFacts, leaderPod: Pod | undefined): Rollout
   if (direct.kind === 'switchover' || !facts.isSynchronous || whyNotCaughtUp(facts, below(wanted)) !== null)
     return direct
   // The synchronous standby is among the pods to remove too. So the cluster shrinks in stages, until the agents choose a standby that stays.
-  if (leaderPod.ordinal + 1 < kept) return { kind: 'scale', to: leaderPod.ordinal + 1 }
+  if (leaderPod.ordinal + 1 < currentSize) return { kind: 'scale', to: leaderPod.ordinal + 1 }
   return switchoverStep(facts, leaderPod, below(leaderPod.ordinal), reason)
 }
 
@@ -309,12 +316,12 @@ function switchoverStep(facts: DrainFacts, from: Pod, candidates: readonly Pod[]
     others,
   ]
   const lag = ({ lagBytes }: Member): number => lagBytes ?? Number.MAX_SAFE_INTEGER
-  const able = (choices.find((some) => some.length > 0) ?? []).toSorted(
+  const ranked = (choices.find((some) => some.length > 0) ?? []).toSorted(
     (a, b) => Number(b.isSynchronous) - Number(a.isSynchronous) || lag(a) - lag(b),
   )
-  const [best] = able
+  const [best] = ranked
   if (!best) return { kind: 'wait', reason: `no member can take over from ${from.name}` }
-  const ready = able.find(({ unreadySlots = [] }) => unreadySlots.length === 0)
+  const ready = ranked.find(({ unreadySlots = [] }) => unreadySlots.length === 0)
   return ready ? { kind: 'switchover', from: from.name, to: ready.name, reason } : waitForSlots(from, best)
 }
 
@@ -333,7 +340,7 @@ function waitForSlots(from: Pod, { name, unreadySlots = [], areSlotsOverdue = fa
 function whyNotCaughtUp(facts: RolloutFacts, pods: readonly Pod[]): Wait | null {
   const stuck = pods.find(({ trouble }) => trouble !== null)
   if (stuck) {
-    const wait = podTroubleWait(`pod ${stuck.name} does not run: ${stuck.trouble}`, patienceWith(stuck))
+    const wait = podTroubleWait(`pod ${stuck.name} does not run: ${stuck.trouble}`, waitLimitFor(stuck))
     return stuck.hasRestarted ? { ...wait, hasCrashed: true } : wait
   }
   if (facts.members === null) return podTroubleWait('no agent answers', START_MS)
@@ -352,7 +359,7 @@ function whyNotCaughtUp(facts: RolloutFacts, pods: readonly Pod[]): Wait | null 
 }
 
 /** Returns how long to wait for a pod that does not run. There is no limit while an init container works, because it may take any time. */
-function patienceWith({ trouble, hasRestarted }: Pod): number | undefined {
+function waitLimitFor({ trouble, hasRestarted }: Pod): number | undefined {
   if (trouble === 'PodInitializing' && !hasRestarted) return undefined
   return trouble === 'ContainerCreating' ? START_MS : REFUSAL_MS
 }

@@ -3,10 +3,11 @@ import { mapAt, textAt } from '../fields.ts'
 import type { Pod } from './rollout.ts'
 
 /**
- * A pod can learn the name of its node, but not the zone. So members whose sites are their nodes get the zones through the dynamic
- * configuration, which restarts nothing and stays in force while the operator is down. The setting `site_zones` maps each node to its zone label.
+ * `synchronous_cross_site: prefer_remote` needs to know which members are in another zone, but a pod can learn only the name of its node, which it
+ * uses as its site. So the operator patches the dynamic setting `site_zones`, which maps each node to its zone label. That restarts nothing, and
+ * stays in force while the operator is down.
  * @param wanted the dynamic configuration of the manifest
- * @returns `null` if the agents know all that they need
+ * @returns `null` if no patch is needed
  */
 export function zonesPatch(current: JsonObject, wanted: JsonObject, pods: readonly Pod[]): JsonObject | null {
   if (textAt(wanted, 'synchronous_cross_site').toLowerCase() !== 'prefer_remote' || 'site_zones' in wanted) return null
@@ -17,6 +18,6 @@ export function zonesPatch(current: JsonObject, wanted: JsonObject, pods: readon
   const isOneZone = new Set(zones.map(([, zone]) => zone)).size < 2
   if (isOneZone || zones.every(([site, zone]) => known[site] === zone)) return null
   // Nodes without a member are removed only along with another change, because a replaced pod often returns to its node.
-  const left = Object.keys(known).filter((site) => !pods.some(({ nodeName }) => nodeName === site))
-  return { site_zones: Object.fromEntries([...left.map((site) => [site, null] as const), ...zones]) }
+  const vacatedNodes = Object.keys(known).filter((site) => !pods.some(({ nodeName }) => nodeName === site))
+  return { site_zones: Object.fromEntries([...vacatedNodes.map((site) => [site, null] as const), ...zones]) }
 }

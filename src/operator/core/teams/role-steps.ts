@@ -1,6 +1,7 @@
-/*
- * Plans the SQL that gives the members of a cluster's teams their database roles. The `Roster` lists those people, and its `gaps` say why the list
- * may be incomplete.
+/**
+ * Plans the SQL that gives the people in a cluster's teams their database roles. The `Roster` lists those people, each with whether they are a
+ * superuser, and its `gaps` say why the list may be incomplete. The role of a person who has left is never dropped: it loses its login and is
+ * renamed with `role_deletion_suffix`, and it is restored if the person returns.
  */
 import { quoteIdentifier as quoted } from '../../../cluster/text/sql.ts'
 import { holderOfRole } from '../database-objects/ownership.ts'
@@ -53,31 +54,33 @@ export function teamPlan(
     isReserved(name, manifest, settings) ||
     users.some((user) => user === name || isLoginOf(user, name))
   // Zalando's operator marks its team members only by the group `pam_role_name`.
-  const isMember = (name: string): boolean =>
+  const isTeamRole = (name: string): boolean =>
     [MANAGED_GROUP, login].some((group) => roles.get(name)?.groups.includes(group))
   const mayRevoke = settings.enable_team_member_deprecation && roster.gaps.length === 0
-  const named = [...roster.members.keys()].filter((name) => !isExempt(name))
-  const members = named.filter((name) => !roles.has(name) || isMember(name))
-  const returning = new Set(
-    members.map((name) => name + suffix).filter((old) => isMember(old) && !roster.members.has(old)),
+  const rosterNames = [...roster.members.keys()].filter((name) => !isExempt(name))
+  const members = rosterNames.filter((name) => !roles.has(name) || isTeamRole(name))
+  const deprecatedRoles = new Set(
+    members.map((name) => name + suffix).filter((old) => isTeamRole(old) && !roster.members.has(old)),
   )
 
-  const admit = (name: string): readonly string[] => {
-    const isBack = !roles.has(name) && returning.has(name + suffix)
-    const role = roles.get(isBack ? name + suffix : name)
+  const grantSql = (name: string): readonly string[] => {
+    const isReturning = !roles.has(name) && deprecatedRoles.has(name + suffix)
+    const role = roles.get(isReturning ? name + suffix : name)
     const isSuperuser = roster.members.get(name) === true
     const lacking = groups.filter((group) => !role?.groups.includes(group) && !(isSuperuser && group === admin))
     return [
-      ...(isBack ? [`ALTER ROLE ${quoted(name + suffix)} RENAME TO ${quoted(name)}`] : []),
+      ...(isReturning ? [`ALTER ROLE ${quoted(name + suffix)} RENAME TO ${quoted(name)}`] : []),
       ...(role ? [] : [`CREATE ROLE ${quoted(name)}`]),
       ...(role?.canLogIn ? [] : [`ALTER ROLE ${quoted(name)} LOGIN`]),
       ...(isSuperuser && !role?.isSuperuser ? [`ALTER ROLE ${quoted(name)} SUPERUSER`] : []),
       // A role that Zalando's operator has renamed may still be a superuser.
-      ...(!isSuperuser && role?.isSuperuser && (mayRevoke || isBack) ? [`ALTER ROLE ${quoted(name)} NOSUPERUSER`] : []),
+      ...(!isSuperuser && role?.isSuperuser && (mayRevoke || isReturning)
+        ? [`ALTER ROLE ${quoted(name)} NOSUPERUSER`]
+        : []),
       ...lacking.map((group) => `GRANT ${quoted(group)} TO ${quoted(name)}`),
     ]
   }
-  const deprecate = (name: string): readonly string[] => {
+  const deprecateSql = (name: string): readonly string[] => {
     const canRename = (name + suffix).length <= NAME_MAX && !roles.has(name + suffix)
     return [
       `ALTER ROLE ${quoted(name)} NOLOGIN NOSUPERUSER`,
@@ -94,11 +97,11 @@ export function teamPlan(
     ...(members.length > 0 && admin !== '' && settings.enable_admin_role_for_users
       ? adminGrants(manifest, roles, admin)
       : []),
-    ...members.map((role) => ({ role, sql: admit(role).join('; ') })),
-    ...former.map((role) => ({ role, sql: deprecate(role).join('; ') })),
+    ...members.map((role) => ({ role, sql: grantSql(role).join('; ') })),
+    ...former.map((role) => ({ role, sql: deprecateSql(role).join('; ') })),
   ]
-  const conflicts = named
-    .filter((name) => roles.has(name) && !isMember(name))
+  const conflicts = rosterNames
+    .filter((name) => roles.has(name) && !isTeamRole(name))
     .map(
       (name) =>
         `the role ${name} exists and is no team member's: if it is theirs, GRANT ${quoted(login)} TO ${quoted(name)}`,

@@ -81,9 +81,10 @@ export class Drift {
     const edit = broken.length > 0 ? `another program has changed ${broken.join(' and ')}` : null
     const namesMismatch = this.#syncNamesMismatch(seen)
     const difference = edit ?? namesMismatch
+    // During a pause the agent may write nothing, so it only reports the difference.
     if ((await files.scopeOf('repair')) === 'nothing') {
-      const left = difference ?? (isRecoveryKept ? "the standby's recovery settings are not the agent's" : null)
-      return this.#report(left && `${left}. It is repaired when the pause ends`, ...notes)
+      const unrepaired = difference ?? (isRecoveryKept ? "the standby's recovery settings are not the agent's" : null)
+      return this.#report(unrepaired && `${unrepaired}. It is repaired when the pause ends`, ...notes)
     }
     // `unknown`: this agent has not written the file yet. `touched`: it has the agent's text, but the server may have loaded another in between.
     const isIntact = edit === null && state !== 'unknown' && state !== 'touched'

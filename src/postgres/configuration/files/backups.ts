@@ -15,10 +15,7 @@ import type { PostgresqlConfig } from '../../../config/types.ts'
 import { readIfExists } from '../../../files/read.ts'
 import { dataDirectoryModes, exists, fileModeFor, replaceFile } from '../../files.ts'
 
-/**
- * What determines the configuration files to back up and restore: where they are, and which ones the agent does not manage (spec postgres.md
- * 2.1).
- */
+/** What determines the configuration files to back up and restore: where they are, and which ones the agent does not manage. */
 export interface ConfigurationFileSet {
   readonly postgresql: Pick<PostgresqlConfig, 'dataDir' | 'configDir' | 'configBaseName' | 'customConf'>
   /** `hba_file` points to a file that the agent does not manage. */
