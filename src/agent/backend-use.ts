@@ -18,10 +18,11 @@ interface Counters {
 
 export interface BackendSample {
   readonly of: (pid: number) => BackendUse
+  /** Why files in /proc could not be read, at most one error for each kind of file. */
   readonly unreadable: readonly string[]
 }
 
-/** CPU, memory and I/O of PostgreSQL's processes, from the counters that pidstat reads. */
+/** Measures the CPU, memory and I/O of PostgreSQL's backends for `GET /activity`, from the counters in /proc that pidstat reads. */
 export class BackendMeter {
   readonly #read: StrictRead
   #last: { readonly at: Instant; readonly counters: ReadonlyMap<number, Counters> } | null = null

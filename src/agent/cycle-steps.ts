@@ -10,7 +10,10 @@ const MEMBERS_MAX = 50
 /** The limit for all other `saw` and `asked` steps, so that a runaway cycle cannot use up the memory. */
 const OTHERS_MAX = 500
 
-/** The steps of one cycle. `decided` and `did` steps are always kept, and steps about many members are summarized. */
+/**
+ * Collects the journal entries (steps) of one HA cycle: what the agent `saw`, `asked`, `considered`, `decided` and `did`. The last two kinds are
+ * always kept. The others are limited, and steps about many members are summarized.
+ */
 export class CycleSteps {
   readonly #steps: TimedEntry[] = []
   readonly #members = { asked: 0, considered: 0 }

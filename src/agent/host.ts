@@ -20,7 +20,7 @@ export { type Read, readKernelFile }
 export type StrictRead = (path: string) => string
 export const readStrictly: StrictRead = (path) => readFileSync(path, 'utf8')
 
-/** Measures the host from the kernel's files. It reads them only on request. */
+/** Measures the host's CPU, memory and pressure for `GET /activity`. It reads the kernel's files only on request. */
 export class Host {
   readonly #read: Read
   #last: Ticks | null = null
@@ -36,7 +36,7 @@ export class Host {
     this.#last = ticks
     return {
       processors: stat.match(/^cpu\d+ /gm)?.length ?? 1,
-      busy: last && ticks && elapsedMs(last.at, now) <= COMPARED_MS ? between(last, ticks) : null,
+      busy: last && ticks && elapsedMs(last.at, now) <= COMPARED_MS ? cpuShares(last, ticks) : null,
       load: this.#read('/proc/loadavg')?.split(' ').slice(0, 3).map(Number) ?? [],
       memory: memoryOf(this.#read),
       stalled: pressureOf(this.#read),
@@ -53,7 +53,7 @@ function ticksOf(stat: string, at: Instant): Ticks | null {
   return { at, all, work: user + nice + system + irq + softIrq, disk, stolen }
 }
 
-function between(before: Ticks, after: Ticks): HostActivity['busy'] {
+function cpuShares(before: Ticks, after: Ticks): HostActivity['busy'] {
   const all = after.all - before.all
   if (all <= 0) return null
   const share = (name: 'work' | 'disk' | 'stolen'): number => Math.max(0, (after[name] - before[name]) / all)

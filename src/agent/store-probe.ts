@@ -5,7 +5,7 @@ import { type Budget, budgetOf, type Clock, withBudget } from '../ports/clock.ts
 import type { Log } from '../ports/log.ts'
 
 /** This many requests within `WATCHED_MS` mean that a person is watching. Prometheus and a single `status` ask less often. */
-const QUESTIONS = 3
+const REQUESTS_FOR_WATCH = 3
 const WATCHED_MS = 5_000
 const EVERY_MS = 1_000
 /** This is long enough to try three DCS servers. */
@@ -27,8 +27,8 @@ interface ProbeParts {
 }
 
 /**
- * Reads the store once a second while a person watches the cluster, and otherwise only on request. The loop itself notices a lost store
- * only after `loop_wait` and `retry_timeout`. No decision of the agent depends on what is found here.
+ * Lets `status` and the dashboard show a DCS outage within seconds, whereas the HA loop notices one only after `loop_wait` and `retry_timeout`. It
+ * reads the DCS once a second while a person watches the cluster, and otherwise only on request. No decision of the agent depends on what it finds.
  */
 export class StoreProbe {
   readonly #parts: ProbeParts
@@ -52,8 +52,8 @@ export class StoreProbe {
 
   /** Called when the dashboard or a command asks for the state of this member. */
   noteQuestion(): void {
-    this.#askedAt = [...this.#askedAt, this.#parts.clock.now()].slice(-QUESTIONS)
-    if (this.#isRunning || !this.#wasAsked(QUESTIONS)) return
+    this.#askedAt = [...this.#askedAt, this.#parts.clock.now()].slice(-REQUESTS_FOR_WATCH)
+    if (this.#isRunning || !this.#hasRecentRequests(REQUESTS_FOR_WATCH)) return
     this.#isRunning = true
     void this.#watch()
       .catch((error: unknown) => this.#parts.log.error('The DCS could not be watched for the page', error))
@@ -79,7 +79,7 @@ export class StoreProbe {
     }
   }
 
-  #wasAsked(times: number): boolean {
+  #hasRecentRequests(times: number): boolean {
     return elapsedMs(this.#askedAt.at(-times) ?? LONG_AGO, this.#parts.clock.now()) < WATCHED_MS
   }
 
@@ -89,7 +89,7 @@ export class StoreProbe {
     try {
       const started = await withBudget(clock, READ_LIMIT_MS, signal, (budget) => store.start(budget.signal))
       if (started.kind !== 'ready') return await clock.sleep(EVERY_MS, signal)
-      while (!signal.aborted && this.#wasAsked(1) && (this.silentForMs ?? 0) < GIVE_UP_MS) {
+      while (!signal.aborted && this.#hasRecentRequests(1) && (this.silentForMs ?? 0) < GIVE_UP_MS) {
         const read = await withBudget(clock, READ_LIMIT_MS, signal, (budget) => store.load(budget))
         if (read.kind === 'done') this.#answeredAt = clock.now()
         await clock.sleep(EVERY_MS, signal)

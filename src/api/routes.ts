@@ -43,9 +43,11 @@ import { hotBlocks, topUp } from './endpoints/warm-endpoint.ts'
 export interface Route<Control extends ReadingControl = AgentControl> {
   readonly handler: Handler<Control>
   /**
-   * With `null` the route is open to all. Otherwise it has access control, and this says which members `allowlist_include_members` admits:
-   * those in the last read of the DCS, those in the `failsafe` key, or those in the last read that had a leader. With `members-of-failsafe`,
-   * addresses are checked only if `restapi.allowlist` is set too (spec rest-api.md 4).
+   * With `null` the route is open to all. Otherwise it has access control, and this says which members `allowlist_include_members` admits.
+   * - `members-of-view`: those in the last read of the DCS.
+   * - `last-known-members`: those in the last read that had a leader.
+   * - `only-members-of-failsafe`: those in the `failsafe` key.
+   * - `members-of-failsafe`: the same, but addresses are checked only if `restapi.allowlist` is set too (spec rest-api.md 4).
    */
   readonly guard: 'members-of-view' | 'members-of-failsafe' | 'only-members-of-failsafe' | 'last-known-members' | null
   readonly readsBody: boolean

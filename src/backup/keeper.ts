@@ -1,3 +1,12 @@
+/**
+ * Schedules a cluster's backups and restore tests inside the agent. Each run:
+ * 1. lists the backup repository, and checks that it is this cluster's;
+ * 2. on the leader, checks the WAL archive to find the recovery window, the times to which a restore is possible;
+ * 3. makes the backup, or else the restore test, that is requested or due.
+ *
+ * A cluster that began as a copy of another one has the same system identifier, and could write into that cluster's repository. So it must first
+ * "claim" the repository, by entering the random ID of its copy mark into the repository's list of writers.
+ */
 import { TASKS } from '../cluster/background-tasks.ts'
 import type { MemberProblems } from '../cluster/reports/member-problem.ts'
 import { ProgressMeter, type ReportProgress, type RunningWork } from '../cluster/reports/work-progress.ts'
@@ -60,7 +69,7 @@ export interface KeeperParts {
   /** Maintains the tool's configuration file, on every member. */
   readonly storage?: StorageKeeper
   readonly tool: (plan: BackupPlan, scope: string) => BackupTool
-  /** @returns `null` if the cluster did not begin as a copy of another cluster */
+  /** @returns this cluster's copy mark and timelines, which a claim needs, or `null` if it did not begin as a copy of another cluster */
   readonly claimant: () => Promise<Claimant | null>
   /** Records in the data directory whether this copy of another cluster was refused as a writer of the repository. */
   readonly noteRefusal: (isRefused: boolean) => Promise<void>
@@ -84,12 +93,12 @@ const FRESH_MS = 10_000
 const REPORT_WAIT_MS = 3000
 /** The pauses after a restore test that could not read the archive, and after one that could not be run. */
 const UNREADABLE_PAUSE_MS = 60_000
-const NOT_MADE_PAUSE_MS = 3_600_000
+const NOT_RUN_PAUSE_MS = 3_600_000
 /** pgBackRest before 2.41 cannot store the result of a test. Without this pause, the test would be repeated all the time. */
 const UNSTORED_PAUSE_MS = 7 * 86_400_000
 
 /** How often a copy of another cluster rewrites its entry in the repository's list of writers. */
-const RENEW_MS = 86_400_000
+const WRITER_ENTRY_RENEW_MS = 86_400_000
 
 const CANCELLED = 'cancelled: the member has changed its role, or is stopping'
 const NOT_ARCHIVING =
@@ -111,15 +120,15 @@ interface Task {
 }
 
 /**
- * Makes the backups of the cluster. Every member has a scheduler, but only the leader's and that of the testing replica do any work. Each run
- * decides from the repository what is due, so a new leader needs nothing from the old one.
+ * Every member has a scheduler, but only the leader's and that of the testing replica do any work. Each run decides from the repository what is due,
+ * so a new leader needs nothing from the old one.
  */
 export class BackupScheduler implements BackupApi {
   readonly #parts: KeeperParts
   readonly #meter: ProgressMeter
   readonly #windowWatch: WindowWatch
   readonly #claim: RepositoryClaim
-  #renewedMs = 0
+  #writerEntryRenewedMs = 0
   #task: Task | null = null
   /** The state of the last work that a user requested, for the report. */
   #requested: RequestedWork | null = null
@@ -141,7 +150,7 @@ export class BackupScheduler implements BackupApi {
   /** The newest backup at the time when old backups were last expired. */
   #expiredFor: string | null = null
   /** The newest backup at the time when missing history files were last archived. */
-  #completedFor: string | undefined
+  #historiesArchivedFor: string | undefined
   #failures = 0
 
   constructor(parts: KeeperParts) {
@@ -161,16 +170,16 @@ export class BackupScheduler implements BackupApi {
     return { operation: work === 'test' ? 'test restore' : `${work} backup`, ...progress }
   }
 
-  readonly job: Job = { key: () => this.#followRole(), run: () => this.#run() }
+  readonly job: Job = { key: () => this.#adaptToRole(), run: () => this.#run() }
 
   /**
    * Cancels work that this member may no longer do.
    * @returns a key that describes the member's duty, or `null` if it has none
    */
-  #followRole(): string | null {
+  #adaptToRole(): string | null {
     const { plan, leads, tests, timeline, archiving } = this.#parts.facts()
     const hasDuty = plan !== null && (leads || tests)
-    if (!hasDuty && this.#hadDuty) this.#forget()
+    if (!hasDuty && this.#hadDuty) this.#clearState()
     this.#hadDuty = hasDuty
     if (!leads && this.#windowWatch.window) this.#forgetWindow(null)
     const work = this.#task?.work
@@ -189,12 +198,13 @@ export class BackupScheduler implements BackupApi {
     const { plan, leads } = this.#parts.facts()
     if (!plan) return { ok: false, text: 'the dynamic configuration has no section backup' }
     if (work !== 'test' && !leads) return { ok: false, text: 'only the leader makes backups' }
-    if (this.#task && this.#task.work !== 'look') return { ok: false, text: `${WORDS[this.#task.work]} is under way` }
+    if (this.#task && this.#task.work !== 'look')
+      return { ok: false, text: `${WORK_NAMES[this.#task.work]} is under way` }
     this.#pendingRequest = work
     this.#requested = { work, state: 'running', reason: null }
     this.#hadDuty = true
     void this.#parts.runTask('backups')
-    return { ok: true, text: `${WORDS[work]} has begun` }
+    return { ok: true, text: `${WORK_NAMES[work]} has begun` }
   }
 
   async archive({ signal }: Budget): Promise<RequestAnswer> {
@@ -246,7 +256,7 @@ export class BackupScheduler implements BackupApi {
     }
   }
 
-  #forget(): void {
+  #clearState(): void {
     this.#repository = null
     this.#listedMs = null
     this.#failure = null
@@ -275,24 +285,26 @@ export class BackupScheduler implements BackupApi {
     const begin = (work: Task['work']): void => {
       this.#task = { work, sinceMs: clock.wallMs(), abort, leads: facts.leads }
     }
-    const ordered = this.#pendingRequest
-    begin(ordered ?? 'look')
+    const requestedWork = this.#pendingRequest
+    begin(requestedWork ?? 'look')
     this.#pendingRequest = null
     this.#hasRunFailed = false
     this.#takeOverDueMs = undefined
     const failures = this.#failures
     try {
-      await this.#step(facts, plan, ordered, begin, abort.signal)
+      await this.#step(facts, plan, requestedWork, begin, abort.signal)
     } catch (error) {
-      this.#failed(this.#task?.work ?? 'look', errorText(error))
+      this.#reportFailure(this.#task?.work ?? 'look', errorText(error))
     } finally {
       this.#task = null
       this.#meter.end()
     }
-    if (ordered !== null) {
+    if (requestedWork !== null) {
       const failure = this.#failures > failures ? (this.#failure?.reason ?? null) : null
-      const reason = abort.signal.aborted ? CANCELLED : (failure ?? (ordered === 'test' ? this.#testFailure() : null))
-      this.#requested = { work: ordered, state: reason === null ? 'done' : 'failed', reason }
+      const reason = abort.signal.aborted
+        ? CANCELLED
+        : (failure ?? (requestedWork === 'test' ? this.#testFailure() : null))
+      this.#requested = { work: requestedWork, state: reason === null ? 'done' : 'failed', reason }
     }
     return this.#outcome(plan, abort.signal.aborted)
   }
@@ -321,27 +333,36 @@ export class BackupScheduler implements BackupApi {
   async #step(
     facts: BackupFacts,
     plan: BackupPlan,
-    ordered: BackupWork | null,
+    requestedWork: BackupWork | null,
     begin: (work: BackupWork) => void,
     signal: AbortSignal,
   ): Promise<void> {
     const { clock, log } = this.#parts
     const tool = this.#parts.tool(plan, facts.scope)
-    const repository = await this.#list(tool, facts, signal, ordered === null)
+    const repository = await this.#list(tool, facts, signal, requestedWork === null)
     if (!repository || signal.aborted) return
     const due = dueBackup(plan, repository, clock.wallMs(), this.#windowWatch.verdict)
     const type: BackupType | null =
-      ordered === 'full' || ordered === 'incremental' ? ordered : due.kind === 'backup' ? due.type : null
+      requestedWork === 'full' || requestedWork === 'incremental'
+        ? requestedWork
+        : due.kind === 'backup'
+          ? due.type
+          : null
     // A leader that runs the restore tests has no replica, so it also makes the backups that are left to a standby.
-    const isForStandby = ordered === null && isLeftToStandby(plan, repository, clock.wallMs())
+    const isForStandby = requestedWork === null && isLeftToStandby(plan, repository, clock.wallMs())
     // A replica that is stuck would back up the same state again and again, and each backup would look fresh.
     const isStuck = facts.replayedLsn !== null && facts.replayedLsn <= (repository.backups.at(-1)?.stopLsn ?? 0)
-    const isOwn = isForStandby ? facts.tests && !isStuck : facts.leads
-    if (isOwn && type !== null && ordered !== 'test' && !(this.#isExternal(plan) && ordered === null)) {
+    const isThisMembersJob = isForStandby ? facts.tests && !isStuck : facts.leads
+    if (
+      isThisMembersJob &&
+      type !== null &&
+      requestedWork !== 'test' &&
+      !(this.#isExternal(plan) && requestedWork === null)
+    ) {
       // No backup is taken until `archive_mode` is in effect, because it could not be restored without its WAL.
-      if (facts.leads && this.#parts.facts().archiving === null) return this.#failed('look', NOT_ARCHIVING)
+      if (facts.leads && this.#parts.facts().archiving === null) return this.#reportFailure('look', NOT_ARCHIVING)
       begin(type)
-      log.info(`${WORDS[type]} begins`)
+      log.info(`${WORK_NAMES[type]} begins`)
       const { report } = this.#meter
       report(tool.name)
       if (facts.leads) await this.#parts.awaitCheckpoint(signal)
@@ -349,16 +370,17 @@ export class BackupScheduler implements BackupApi {
       const outcome = await tool.backup(type, facts.source, signal, (amount) => report(tool.name, amount))
       this.#meter.end()
       if (signal.aborted) return
-      if (outcome.kind === 'failed') return this.#failed(type, withBrokenRepository(outcome.reason, repository))
+      if (outcome.kind === 'failed') return this.#reportFailure(type, withBrokenRepository(outcome.reason, repository))
       this.#isMadeElsewhere = outcome.kind === 'elsewhere'
       if (outcome.kind === 'done') {
-        log.info(`${WORDS[type]} is done`)
+        log.info(`${WORK_NAMES[type]} is done`)
         if (facts.leads) await this.#expire(tool, plan, signal)
         if (!(await this.#list(tool, facts, signal))) return
-        return this.#succeeded()
+        return this.#reportSuccess()
       }
       log.info('Only the host of the repository makes backups')
-      if (ordered !== null) return this.#failed(type, 'only the host of the repository makes backups: begin it there')
+      if (requestedWork !== null)
+        return this.#reportFailure(type, 'only the host of the repository makes backups: begin it there')
     }
     // With `from_standby`, a backup ends before its WAL is archived, and cannot be restored until then. So the leader expires older backups only once
     // the archive has the WAL of the newest one.
@@ -374,22 +396,23 @@ export class BackupScheduler implements BackupApi {
     }
     const overdue = this.#isExternal(plan) ? dueBackup(plan, repository, clock.wallMs() - ELSEWHERE_MS) : null
     if (overdue?.kind === 'backup')
-      return this.#failed(
+      return this.#reportFailure(
         overdue.type,
         `the host of the repository has not made the one that was due at ${printUtcSeconds(overdue.sinceMs)}`,
       )
     const newest = repository.backups.at(-1) ?? null
     const isTooEarly = this.#testTrouble !== null && clock.now() < this.#testTrouble.retryAt
     const planned = facts.tests && !isTooEarly ? dueTest(plan, repository, clock.wallMs()) : null
-    const candidate = ordered === 'test' ? newest : planned
+    const candidate = requestedWork === 'test' ? newest : planned
     if (candidate) {
       begin('test')
-      this.#testTrouble = await this.#test(tool, repository, candidate, ordered !== null, signal)
+      this.#testTrouble = await this.#test(tool, repository, candidate, requestedWork !== null, signal)
       if (signal.aborted || !(await this.#list(tool, facts, signal))) return
     }
-    this.#succeeded()
+    this.#reportSuccess()
   }
 
+  /** Whether the repository's own host makes the backups, as configured or as the tool has answered. */
   #isExternal(plan: BackupPlan): boolean {
     return plan.isExternal ?? this.#isMadeElsewhere
   }
@@ -405,7 +428,7 @@ export class BackupScheduler implements BackupApi {
     tool: BackupTool,
     repository: Repository,
     backup: Backup,
-    isOrdered: boolean,
+    isRequested: boolean,
     signal: AbortSignal,
   ): Promise<TestTrouble | null> {
     const { clock, log, reader } = this.#parts
@@ -422,17 +445,17 @@ export class BackupScheduler implements BackupApi {
     if ('obstacle' in goal) {
       // If the archive allows no restore test, only a test that a user requested reports that. A scheduled test is skipped silently, because the
       // leader reports a lasting gap in the archive and makes a new backup, which is then tested.
-      return isOrdered ? trouble(`no test restore was made: ${goal.obstacle}`, UNREADABLE_PAUSE_MS) : null
+      return isRequested ? trouble(`no test restore was made: ${goal.obstacle}`, UNREADABLE_PAUSE_MS) : null
     }
     const outcome = await this.#parts.test(tool, backup, goal, source, signal, this.#meter.report)
-    if (outcome.kind === 'not made') return trouble(`no test restore was made: ${outcome.reason}`, NOT_MADE_PAUSE_MS)
+    if (outcome.kind === 'not made') return trouble(`no test restore was made: ${outcome.reason}`, NOT_RUN_PAUSE_MS)
     const problem = outcome.kind === 'bad' ? outcome.reason : null
     log.info(`${backup.label} was restored: ${problem ?? 'it is good'}`)
-    const noted = await tool.noteTest(backup, { atMs: clock.wallMs(), problem }, signal)
-    if (noted.kind === 'done') return null
+    const stored = await tool.noteTest(backup, { atMs: clock.wallMs(), problem }, signal)
+    if (stored.kind === 'done') return null
     const found = problem === null ? 'is good' : `cannot be used: ${problem}`
     return trouble(
-      `the backup ${backup.label} ${found}, but that cannot be kept with it: ${noted.reason}`,
+      `the backup ${backup.label} ${found}, but that cannot be kept with it: ${stored.reason}`,
       UNSTORED_PAUSE_MS,
     )
   }
@@ -448,7 +471,7 @@ export class BackupScheduler implements BackupApi {
     if (!found) return null
     const { leads, timeline, archiving, binDir, source } = this.#parts.facts()
     if (leads && withWal) {
-      await this.#completeHistories(tool, found, signal)
+      await this.#archiveMissingHistories(tool, found, signal)
       const present = { timeline, isArchiving: archiving?.state === 'working', binDir, dataDir: source.dataDir }
       await this.#windowWatch.refresh(tool, found, present, signal)
       const text = this.#windowWatch.problem
@@ -462,13 +485,13 @@ export class BackupScheduler implements BackupApi {
   }
 
   /** Runs once for each backup, so a failure is retried after the next backup. */
-  async #completeHistories(tool: BackupTool, repository: Repository, signal: AbortSignal): Promise<void> {
+  async #archiveMissingHistories(tool: BackupTool, repository: Repository, signal: AbortSignal): Promise<void> {
     const { timeline, source } = this.#parts.facts()
     const newest = repository.backups.at(-1)?.label
-    if (timeline === null || newest === this.#completedFor) return
+    if (timeline === null || newest === this.#historiesArchivedFor) return
     const outcome = await tool.completeHistories?.(repository, { dataDir: source.dataDir, timeline }, signal)
     if (signal.aborted) return
-    this.#completedFor = newest
+    this.#historiesArchivedFor = newest
     if (outcome?.kind === 'failed')
       this.#parts.log.warning(`The archive may lack the history file of a backup's timeline: ${outcome.reason}`)
   }
@@ -484,7 +507,7 @@ export class BackupScheduler implements BackupApi {
       const outcome = await tool.list(signal)
       if (signal.aborted) return null
       if (outcome.kind === 'unknown') {
-        this.#failed('look', `the repository cannot be read: ${outcome.reason}`)
+        this.#reportFailure('look', `the repository cannot be read: ${outcome.reason}`)
         return null
       }
       return outcome.repository
@@ -492,7 +515,7 @@ export class BackupScheduler implements BackupApi {
     const refuse = (repository: Repository, reason: string): null => {
       this.#repository = repository
       this.#listedMs = clock.wallMs()
-      this.#failed('look', reason)
+      this.#reportFailure('look', reason)
       return null
     }
     // This cluster must not report the backups of another cluster.
@@ -548,31 +571,35 @@ export class BackupScheduler implements BackupApi {
       const obstacle = await this.#claim.enter(tool, mark.id, signal)
       if (obstacle !== null) return refuseForeign(found, obstacle)
       log.info('This cluster is a copy, and the repository now lists it as a writer')
-    } else if (mark && facts.leads && (isUpgraded || clock.wallMs() - this.#renewedMs > RENEW_MS)) {
+    } else if (
+      mark &&
+      facts.leads &&
+      (isUpgraded || clock.wallMs() - this.#writerEntryRenewedMs > WRITER_ENTRY_RENEW_MS)
+    ) {
       // This cluster's entry in the list of writers is written again, or it would expire with the WAL of an earlier major version or by a
       // lifecycle rule of the bucket.
-      if ((await tool.writers.add(mark.id, signal)).kind === 'done') this.#renewedMs = clock.wallMs()
+      if ((await tool.writers.add(mark.id, signal)).kind === 'done') this.#writerEntryRenewedMs = clock.wallMs()
     }
     return mark ? withInherited(found, mark) : found
   }
 
-  #succeeded(): void {
+  #reportSuccess(): void {
     if (this.#testTrouble === null) this.#failure = null
     const { log, problems } = this.#parts
     const tested = this.#repository?.backups.findLast(({ test }) => test !== null)
     const problem = tested?.test?.problem ?? null
     const text = problem === null ? null : `the backup ${tested?.label} cannot be used: ${problem}`
     const trouble = this.#testTrouble?.reason ?? this.#expiryTrouble ?? this.#repository?.otherProblem
-    const told = text ?? trouble ?? this.#windowWatch.window?.unknown ?? null
-    if (problems.report('backup_fails', told)) log.error(String(told))
+    const problemText = text ?? trouble ?? this.#windowWatch.window?.unknown ?? null
+    if (problems.report('backup_fails', problemText)) log.error(String(problemText))
   }
 
-  #failed(work: BackupWork | 'look', reason: string): void {
+  #reportFailure(work: BackupWork | 'look', reason: string): void {
     const { clock, log, problems } = this.#parts
     this.#failures += 1
     this.#failure = { work, atMs: clock.wallMs(), reason }
     this.#hasRunFailed = true
-    const text = `${work === 'look' ? 'no backup can be made' : `${WORDS[work]} has failed`}: ${reason}`
+    const text = `${work === 'look' ? 'no backup can be made' : `${WORK_NAMES[work]} has failed`}: ${reason}`
     if (problems.report('backup_fails', text)) log.error(text)
   }
 }
@@ -587,7 +614,7 @@ function withBrokenRepository(reason: string, { otherProblem }: Repository): str
   return `${otherProblem}. WAL archiving stops for all repositories until you repair it or remove it from pgbackrest.conf. ${reason}`
 }
 
-const WORDS: Readonly<Record<BackupWork, string>> = {
+const WORK_NAMES: Readonly<Record<BackupWork, string>> = {
   full: 'a full backup',
   incremental: 'an incremental backup',
   test: 'a test restore',

@@ -85,7 +85,7 @@ export async function makeCopy(request: CopyRequest, clock: Clock, signal: Abort
   }
   await stopCopy(place, 'immediate')
   await removeCopy(place)
-  return { kind: 'failed', reason: explained(failure, request, signal) }
+  return { kind: 'failed', reason: explainFailure(failure, request, signal) }
 }
 
 /** @returns the reason why the copy does not run, or `null` if it runs */
@@ -116,13 +116,13 @@ export function followedTimeline({ timeline, backup }: Pick<CopyRequest, 'timeli
   return timeline === 'current' ? backup.timeline : (timeline ?? null)
 }
 
-function explained(failure: string, request: CopyRequest, signal: AbortSignal): string {
+function explainFailure(failure: string, request: CopyRequest, signal: AbortSignal): string {
   if (signal.aborted) return 'cancelled'
   const followed = followedTimeline(request)
-  const whole = followed ? `With --timeline ${followed} and without --at` : 'Without --at'
+  const optionsForNewest = followed ? `With --timeline ${followed} and without --at` : 'Without --at'
   if (!failure.includes('before configured recovery target')) return failure
   const { until, backup } = request
   return until.kind === 'name' || until.kind === 'position'
     ? `the archive ends without ${pointText(until)} after the backup ${backup.label}`
-    : `the archive ends before that moment, or nothing was committed after it. ${whole} the copy is as new as the archive`
+    : `the archive ends before that moment, or nothing was committed after it. ${optionsForNewest} the copy is as new as the archive`
 }

@@ -37,6 +37,7 @@ export function removeNote(dataDir: string): Promise<void> {
   return rm(noteFile(dataDir), { force: true })
 }
 
+/** Whether the restore that wrote this file still runs, in another process. */
 export function isRunning({ pid }: RestoreNote): boolean {
   try {
     return pid !== process.pid && process.kill(pid, 0)

@@ -3,7 +3,7 @@ import { type ClusterView, lockOwner } from '../cluster/keys/view.ts'
 import { memberAddress } from '../cluster/reports/member-rows.ts'
 import { isPort } from '../cluster/text/host-port.ts'
 
-/** The groups of a formation by their numbers. */
+/** The groups of a Citus cluster (the coordinator's and the workers'), by their numbers. */
 export type Groups = ReadonlyMap<number, ClusterView>
 
 /** Citus accepts a host name of 255 characters, and the host of a primary that stops gets the suffix `-demoted`, which takes 8. */

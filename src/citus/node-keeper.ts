@@ -24,9 +24,9 @@ export interface KeeperParts {
 }
 
 /**
- * Keeps `pg_dist_node` correct while the servers of a Citus formation change their roles. Each member of the coordinator group runs this task,
- * but it is active only on the leader. The workers' leaders notify it of their changes (events), and it finds in the DCS what no event has
- * reported.
+ * Keeps `pg_dist_node`, the coordinator's list of nodes, correct while the servers of a Citus cluster (a formation) change their roles. Each member
+ * of the coordinator group runs this task, but it is active only on the leader. The workers' leaders notify it of their changes (events), and it
+ * finds in the DCS what no event has reported. `NodeWork` queues the changes and runs their SQL.
  */
 export class NodeKeeper implements CoordinatorApi {
   readonly #parts: KeeperParts
@@ -46,16 +46,17 @@ export class NodeKeeper implements CoordinatorApi {
 
   /** The agent calls this after each cycle. It never blocks. */
   notice(): void {
-    const work = this.#current()
+    const work = this.#workIfLeading()
     if (work && !this.#isReconciling) void this.#reconcile(work)
   }
 
+  /** Handles an event of a worker's leader. For `before_demote` it returns only once queries to that group are paused, or the attempt has ended. */
   async receive(event: WorkerEvent, budget: Budget): Promise<void> {
     const { log } = this.#parts
-    if (event.group === 0 || !this.#current()) return
+    if (event.group === 0 || !this.#workIfLeading()) return
     const { type, group, leader } = event
     const readNumber = ++this.#reads
-    const read = await this.#groups(budget)
+    const read = await this.#readGroups(budget)
     if (this.#isOutdated(group, readNumber)) return
     const view = read.kind === 'done' ? read.value.get(group) : undefined
     const isLeader = view !== undefined && lockOwner(view) === leader
@@ -70,7 +71,7 @@ export class NodeKeeper implements CoordinatorApi {
     const { timing } = adjustedTiming(view?.config?.document ?? {})
     const timeoutMs = Math.min(event.timeoutMs, timing.ttl * 1000)
     const cooldownMs = Math.min(event.cooldownMs, timing.retryTimeout * 1000)
-    const done = this.#current()?.take({ group, nodes, type, timeoutMs, cooldownMs, isTold: true }, budget.signal)
+    const done = this.#workIfLeading()?.take({ group, nodes, type, timeoutMs, cooldownMs, isTold: true }, budget.signal)
     if (type === 'before_demote') await done
   }
 
@@ -80,7 +81,7 @@ export class NodeKeeper implements CoordinatorApi {
   }
 
   /** Returns `null` if this member does not lead the coordinator. */
-  #current(): NodeWork | null {
+  #workIfLeading(): NodeWork | null {
     const { clock, log, connect, report, leads } = this.#parts
     if (leads()) this.#work ??= new NodeWork({ clock, log, report, table: connect() })
     else this.end()
@@ -91,7 +92,7 @@ export class NodeKeeper implements CoordinatorApi {
     return readNumber < (this.#notifiedAtRead.get(group) ?? 0)
   }
 
-  async #groups(budget: Budget): Promise<StoreOutcome<Groups>> {
+  async #readGroups(budget: Budget): Promise<StoreOutcome<Groups>> {
     const read = await this.#parts.groups(budget)
     if (read.kind !== 'done') return read
     const { groups, faults } = withUsableAddresses(read.value)
@@ -107,7 +108,7 @@ export class NodeKeeper implements CoordinatorApi {
     try {
       const cooldownMs = retryTimeoutMs()
       const readNumber = ++this.#reads
-      const read = await withBudget(clock, cooldownMs, work.signal, (budget) => this.#groups(budget))
+      const read = await withBudget(clock, cooldownMs, work.signal, (budget) => this.#readGroups(budget))
       if (read.kind !== 'done') return
       work.noteLed([...read.value].flatMap(([group, view]) => (isLocked(view) ? [group] : [])))
       for (const [group, view] of read.value) {

@@ -29,7 +29,7 @@ export function Members({ model, state }: { readonly model: Model; readonly stat
           </tr>
         </thead>
         <tbody>
-          {inOrderOfWal(state.members).map(({ item, depth }) => (
+          {asReplicationTree(state.members).map(({ item, depth }) => (
             <Row key={item.name} model={model} state={state} member={item} depth={depth} />
           ))}
           {state.witnesses.map((witness) => (
@@ -42,7 +42,7 @@ export function Members({ model, state }: { readonly model: Model; readonly stat
 }
 
 /** Orders the members as a tree, with each below the member from which it gets its WAL. */
-function inOrderOfWal(members: readonly MemberState[]): readonly Placed<MemberState>[] {
+function asReplicationTree(members: readonly MemberState[]): readonly Placed<MemberState>[] {
   const trees = treesOf(
     members,
     ({ name }) => name,

@@ -25,7 +25,7 @@ function ticksOf(scale: Scale): ReturnType<typeof ticksIn> {
   return ticksIn(scale, -new Date(scale.until).getTimezoneOffset() * 60_000)
 }
 
-function Upright(props: { readonly scale: Scale; readonly at: number; readonly kind: string }) {
+function VerticalLine(props: { readonly scale: Scale; readonly at: number; readonly kind: string }) {
   const x = `${percentAt(props.scale, props.at)}%`
   return <line class={props.kind} x1={x} x2={x} y2="100%" />
 }
@@ -51,13 +51,13 @@ export function Canvas(props: { readonly scale: Scale; readonly label: string; r
       onPointerLeave={leave}
     >
       {ticksOf(scale).map(({ at }) => (
-        <Upright key={at} scale={scale} at={at} kind="grid" />
+        <VerticalLine key={at} scale={scale} at={at} kind="grid" />
       ))}
       {children}
       {scale.marks.map(({ at, number }) => (
-        <Upright key={number} scale={scale} at={at} kind="mark" />
+        <VerticalLine key={number} scale={scale} at={at} kind="mark" />
       ))}
-      {scale.cursor !== null && <Upright scale={scale} at={scale.cursor} kind="cursor" />}
+      {scale.cursor !== null && <VerticalLine scale={scale} at={scale.cursor} kind="cursor" />}
     </svg>
   )
 }

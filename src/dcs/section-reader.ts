@@ -17,7 +17,7 @@ export interface HostAddress {
   readonly port: number
 }
 
-/** Reads the section of a DCS that speaks HTTP. Errors are collected in `problems`, each with its key. */
+/** Parses the configuration section of a DCS that speaks HTTP. Errors are collected in `problems`, each with its key. */
 export class SectionReader {
   readonly problems: Problem[] = []
   readonly #section: JsonObject

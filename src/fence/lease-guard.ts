@@ -58,7 +58,7 @@ export class LeaseGuard implements Fence {
   readonly #deps: LeaseGuardDeps
   readonly #file: LeaseFile
   readonly #guardClock: GuardClock
-  readonly #boot: BootClock
+  readonly #bootClock: BootClock
   #child: ChildProcess | null = null
   #firesAt: Instant | null = null
   /** The last record that this agent wrote. The guard still acts on it even if the agent cannot read the file any more. */
@@ -68,6 +68,7 @@ export class LeaseGuard implements Fence {
    * them.
    */
   #killed: Server | null = null
+  /** Each new guard gets a higher generation in the lease file, by which an older guard sees that it has been replaced. */
   #generation = 0
   #sequence = 0
   #activating: Promise<boolean> | null = null
@@ -79,7 +80,7 @@ export class LeaseGuard implements Fence {
     this.#deps = deps
     this.#file = new LeaseFile(options.file)
     this.#guardClock = new GuardClock(options.program)
-    this.#boot = new BootClock(deps.clock, () => this.#guardClock.now())
+    this.#bootClock = new BootClock(deps.clock, () => this.#guardClock.now())
     // A guard program that cannot run is reported at once, so that a standby shows the problem before it has to lead.
     this.#reportProblem(this.#guardClock.problem())
   }
@@ -97,7 +98,10 @@ export class LeaseGuard implements Fence {
     return this.#child ? this.#firesAt : null
   }
 
-  /** Two concurrent callers must not end up with two guards. */
+  /**
+   * Starts the guard unless it runs. It returns true even if that fails, because the agent then enforces the lease alone. Concurrent callers share
+   * one start, so that there are never two guards.
+   */
   activate(leaseEnd: Instant): Promise<boolean> {
     this.#activating ??= this.#activate(leaseEnd).finally(() => {
       this.#activating = null
@@ -108,7 +112,7 @@ export class LeaseGuard implements Fence {
   async #activate(leaseEnd: Instant): Promise<boolean> {
     if (this.#child) return true
     this.#isDisabled = false
-    const problem = await this.#begin(leaseEnd).catch((error: unknown) => errorText(error))
+    const problem = await this.#launchGuard(leaseEnd).catch((error: unknown) => errorText(error))
     if (problem === 'nothing to guard') return true
     this.#reportProblem(problem)
     if (problem === null)
@@ -128,7 +132,7 @@ export class LeaseGuard implements Fence {
   }
 
   /** @returns why no guard runs; `null`: one does */
-  async #begin(leaseEnd: Instant): Promise<string | null> {
+  async #launchGuard(leaseEnd: Instant): Promise<string | null> {
     const cannotRun = this.#guardClock.problem()
     if (cannotRun !== null) return cannotRun
     // The file is opened anew, because it may have been removed since it was last opened.
@@ -136,9 +140,9 @@ export class LeaseGuard implements Fence {
     const before = await this.#file.read()
     this.#generation = (before?.generation ?? 0) + 1
     this.#sequence = before?.sequence ?? 0
-    if (!(await this.#write(leaseEnd))) return 'nothing to guard'
-    if (!(await this.#start(this.#file.path ?? ''))) return `${this.#options.program} did not start`
-    this.#lookForEarlierGuards()
+    if (!(await this.#writeDeadline(leaseEnd))) return 'nothing to guard'
+    if (!(await this.#spawnGuard(this.#file.path ?? ''))) return `${this.#options.program} did not start`
+    this.#endEarlierGuardsLater()
     return null
   }
 
@@ -160,7 +164,7 @@ export class LeaseGuard implements Fence {
     }
   }
 
-  #lookForEarlierGuards(): void {
+  #endEarlierGuardsLater(): void {
     this.#endEarlierGuards().catch((error: unknown) => {
       this.#deps.log.warning(`Whether a guard of an earlier agent is left is not known: ${errorText(error)}`)
     })
@@ -168,7 +172,7 @@ export class LeaseGuard implements Fence {
 
   async keepAlive(leaseEnd: Instant): Promise<void> {
     if (!this.#child) return
-    await this.#write(leaseEnd).catch((error: unknown) => {
+    await this.#writeDeadline(leaseEnd).catch((error: unknown) => {
       this.#deps.log.error(
         `The lease guard cannot be notified of a renewal, and will end PostgreSQL: ${errorText(error)}`,
       )
@@ -184,17 +188,17 @@ export class LeaseGuard implements Fence {
     if (this.#activating) await this.#activating
     if (this.#isDisabled) return true
     const { kill, log, postmaster } = this.#deps
-    const known = (await this.#file.read().catch(() => null)) ?? this.#written
-    if (!known || known.deadlineMs === 0 || isSame(known, postmaster()) || isSame(known, this.#killed)) return true
-    if ((await kill?.(known)) === false) {
-      log.error(`The agent could not kill PostgreSQL (pid ${known.pid}), so the lease guard stays armed`)
+    const record = (await this.#file.read().catch(() => null)) ?? this.#written
+    if (!record || record.deadlineMs === 0 || isSame(record, postmaster()) || isSame(record, this.#killed)) return true
+    if ((await kill?.(record)) === false) {
+      log.error(`The agent could not kill PostgreSQL (pid ${record.pid}), so the lease guard stays armed`)
       return false
     }
-    this.#killed = known
+    this.#killed = record
     return true
   }
 
-  /** This also disarms a guard that an earlier agent has left behind. */
+  /** Disarms the guard by a deadline of 0 in the lease file. This also disarms a guard that an earlier agent has left behind. */
   async disable(): Promise<void> {
     // `endLostServer` also waits for a guard that is still starting, which would otherwise stay armed.
     if (!(await this.endLostServer())) return
@@ -202,13 +206,13 @@ export class LeaseGuard implements Fence {
     this.#child = null
     if (this.#isDisabled) return
     this.#reportProblem(this.#guardClock.problem())
-    const known = await this.#file.read().catch((error: unknown) => {
+    const record = await this.#file.read().catch((error: unknown) => {
       this.#deps.log.error(`Whether an earlier lease guard watches is not known: ${errorText(error)}`)
       return null
     })
-    if (known && known.deadlineMs !== 0) {
+    if (record && record.deadlineMs !== 0) {
       await this.#file.write({
-        ...known,
+        ...record,
         deadlineMs: 0,
         sequence: ++this.#sequence,
         writtenMs: this.#deps.clock.wallMs(),
@@ -216,18 +220,18 @@ export class LeaseGuard implements Fence {
     }
     this.#written = null
     child?.kill('SIGTERM')
-    this.#lookForEarlierGuards()
+    this.#endEarlierGuardsLater()
     this.#isDisabled = true
   }
 
   /** @returns false where there is no server to guard */
-  async #write(leaseEnd: Instant): Promise<boolean> {
+  async #writeDeadline(leaseEnd: Instant): Promise<boolean> {
     const server = this.#deps.postmaster()
     if (!server) return false
     const firesAt = later(leaseEnd, -this.#options.safetyMarginMs)
     const record = {
       generation: this.#generation,
-      deadlineMs: this.#boot.translate(firesAt),
+      deadlineMs: this.#bootClock.translate(firesAt),
       pid: server.pid,
       startTicks: server.startTicks,
       sequence: ++this.#sequence,
@@ -239,7 +243,7 @@ export class LeaseGuard implements Fence {
     return true
   }
 
-  #start(file: string): Promise<boolean> {
+  #spawnGuard(file: string): Promise<boolean> {
     const child = spawn(this.#options.program, [file], {
       detached: true,
       stdio: ['ignore', 'pipe', 'inherit'],

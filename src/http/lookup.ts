@@ -78,8 +78,8 @@ export class NameCache {
   }
 
   #ask(name: string): Promise<readonly LookupAddress[]> {
-    const under = this.#asking.get(name)
-    if (under) return under
+    const underWay = this.#asking.get(name)
+    if (underWay) return underWay
     const asking = this.#resolve(name)
       .then(
         (addresses) => {

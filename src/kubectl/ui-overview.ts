@@ -16,16 +16,16 @@ export type ListedCluster = Omit<ManagedCluster, 'members'> & { readonly members
 export function listedCluster(cluster: JsonObject, allPods: readonly JsonObject[] | null): ListedCluster {
   const name = textAt(cluster, 'metadata', 'name')
   const status = mapAt(cluster, 'status')
-  const word = textAt(status, 'PostgresClusterStatus')
+  const statusWord = textAt(status, 'PostgresClusterStatus')
   const pods = (allPods ?? []).filter((pod) => ordinalOf(textAt(pod, 'metadata', 'name'), name) >= 0)
   const wanted = numberAt(cluster, 'spec', 'numberOfInstances') ?? 0
   const ready = numberAt(status, 'readyInstances') ?? 0
   const scheduled = pods.filter((pod) => textAt(pod, 'spec', 'nodeName') !== '').length
-  const hasFailed = word === 'Invalid' || word.endsWith('Failed')
+  const hasFailed = statusWord === 'Invalid' || statusWord.endsWith('Failed')
   const stale = whyStale(status, pods)
-  const isRunning = word === 'Running' && isObserved(cluster) && stale === null
+  const isRunning = statusWord === 'Running' && isObserved(cluster) && stale === null
   const phase = textAt(status, 'phase')
-  const isDown = phase === 'Unavailable' && word !== 'Creating'
+  const isDown = phase === 'Unavailable' && statusWord !== 'Creating'
   const hasProblem = listAt(status, 'conditions').some(
     (one) => HEALTH_CONDITIONS.includes(textAt(one, 'type')) && textAt(one, 'status') === 'False',
   )
@@ -35,13 +35,13 @@ export function listedCluster(cluster: JsonObject, allPods: readonly JsonObject[
   const reason = stale === null ? textAt(status, 'reason') : `the status is stale: ${stale}`
   return {
     name,
-    status: word || 'Pending',
+    status: statusWord || 'Pending',
     tone: hasFailed || isDown ? 'bad' : isRunning && phase !== 'Degraded' && !hasProblem ? 'good' : 'unsure',
     reason: isObserved(cluster) || hasFailed ? reason : 'waiting for the operator to reconcile the manifest',
     summary: `PostgreSQL ${version}, ${ready} of ${wanted} instances ready, volume ${textAt(cluster, 'spec', 'volume', 'size')}`,
     poolers: listAt(status, 'poolers').map((one) => ({ name: textAt(one, 'name') })),
     steps: [
-      { text: 'Manifest accepted by the operator', isDone: isObserved(cluster) && word !== 'Invalid' },
+      { text: 'Manifest accepted by the operator', isDone: isObserved(cluster) && statusWord !== 'Invalid' },
       ...(allPods ? [{ text: `Pods scheduled: ${scheduled} of ${wanted}`, isDone: scheduled >= wanted }] : []),
       { text: 'Leader running', isDone: phase === 'Healthy' || phase === 'Degraded' },
       { text: `Instances ready: ${ready} of ${wanted}`, isDone: ready >= wanted },

@@ -13,14 +13,15 @@ interface Deps {
   readonly identity: string
   /** The holder publishes these on the Lease. A `null` removes an entry. */
   readonly annotations?: Readonly<Record<string, string | null>>
+  /** Receives each attempt's error from the API server, for the operator's health check. */
   readonly vitals?: Pick<Vitals, 'noteClaim'>
 }
 
 /** Another operator takes the Lease when it has not changed for this long. */
 const LEASE_MS = 30_000
 /** The holder stops working this long after it sent its last renewal. */
-const WORK_MS = 20_000
-const ROUND_MS = 3000
+const WORK_LIMIT_MS = 20_000
+const RENEW_EVERY_MS = 3000
 
 /**
  * Elects one of the operators that manage the same clusters, while the others stand by. Two active operators could each stop a member at the same
@@ -47,7 +48,7 @@ export class Lease {
     const { clock, log } = this.#deps
     let lastLogged = ''
     while (!signal.aborted) {
-      const until = later(clock.now(), WORK_MS)
+      const until = later(clock.now(), WORK_LIMIT_MS)
       const obstacle = await this.#claim(until, signal)
       if (obstacle === null) {
         log.info(`This operator works: it holds the Lease ${this.#reference.name}`)
@@ -55,7 +56,7 @@ export class Lease {
         await Promise.all([work(held.signal), this.#renew(until, signal).finally(() => held.abort())])
       } else {
         if (obstacle !== lastLogged) log.warning(`This operator waits: ${obstacle}`)
-        await clock.sleep(ROUND_MS, signal)
+        await clock.sleep(RENEW_EVERY_MS, signal)
       }
       lastLogged = obstacle ?? ''
     }
@@ -65,10 +66,10 @@ export class Lease {
   async #renew(first: Instant, signal: AbortSignal): Promise<void> {
     const { clock } = this.#deps
     let until = first
-    while (!signal.aborted && elapsedMs(clock.now(), until) > ROUND_MS) {
-      await clock.sleep(ROUND_MS, signal)
+    while (!signal.aborted && elapsedMs(clock.now(), until) > RENEW_EVERY_MS) {
+      await clock.sleep(RENEW_EVERY_MS, signal)
       const sent = clock.now()
-      if ((await this.#claim(until, signal)) === null) until = later(sent, WORK_MS)
+      if ((await this.#claim(until, signal)) === null) until = later(sent, WORK_LIMIT_MS)
     }
   }
 
@@ -78,7 +79,7 @@ export class Lease {
    */
   async #claim(deadline: Instant, signal: AbortSignal): Promise<string | null> {
     const { api, clock, identity, vitals, annotations } = this.#deps
-    const noted = (trouble: string | null): string | null => {
+    const reportToHealth = (trouble: string | null): string | null => {
       vitals?.noteClaim(trouble)
       return trouble
     }
@@ -86,13 +87,13 @@ export class Lease {
     const budget = { deadline, signal }
     const read = await api.get(this.#reference, budget)
     const found = read.kind === 'absent' ? await api.create({ apiVersion, kind, metadata }, budget) : read
-    if (found.kind !== 'done') return noted(troubleOf(this.#reference, found))
+    if (found.kind !== 'done') return reportToHealth(troubleOf(this.#reference, found))
     const version = textAt(found.object, 'metadata', 'resourceVersion')
     const holder = textAt(found.object, 'spec', 'holderIdentity')
     if (this.#seen?.version !== version) this.#seen = { version, since: clock.now() }
     const isFree = holder === '' || holder === identity || elapsedMs(this.#seen.since, clock.now()) > LEASE_MS
     if (!isFree) {
-      noted(null)
+      reportToHealth(null)
       return `${holder} holds the Lease ${metadata.name}`
     }
     // The API wants microseconds.
@@ -103,13 +104,13 @@ export class Lease {
       { metadata: { resourceVersion: version, ...(annotations && { annotations }) }, spec },
       budget,
     )
-    return noted(written.kind === 'done' ? null : troubleOf(this.#reference, written))
+    return reportToHealth(written.kind === 'done' ? null : troubleOf(this.#reference, written))
   }
 
   /** Releases the Lease at shutdown, so that the next operator need not wait for it to expire. */
   async #release(): Promise<void> {
     const { api, clock, identity } = this.#deps
-    const budget = budgetOf(clock, ROUND_MS, new AbortController().signal)
+    const budget = budgetOf(clock, RENEW_EVERY_MS, new AbortController().signal)
     const found = await api.get(this.#reference, budget)
     if (found.kind !== 'done' || textAt(found.object, 'spec', 'holderIdentity') !== identity) return
     const metadata = { resourceVersion: textAt(found.object, 'metadata', 'resourceVersion') }

@@ -87,7 +87,7 @@ type AgainMs = number | null
 const NO_IMAGE = 'no image is named: set docker_image in the settings of the operator, or spec.dockerImage'
 
 /** This deadline for applying a cluster's objects is short, since a drain and the status wait behind a request that hangs. */
-const OBJECTS_MS = 30_000
+const APPLY_OBJECTS_MS = 30_000
 /** This deadline covers SQL and volumes, and begins again for the step that follows, such as a switchover. */
 const RECONCILE_MS = 120_000
 /** The next reconcile comes this soon while something is under way. */
@@ -148,7 +148,7 @@ export class Reconciler {
       await report.tell((previous, now) => invalidStatus({ generation, previous }, parsed.problems, now))
       return (await serveRunningMembers(scope, object, report)) ? null : RETRY_MS
     }
-    const trouble = await keepFinalizer(withTime(scope, OBJECTS_MS), object)
+    const trouble = await keepFinalizer(withDeadline(scope, APPLY_OBJECTS_MS), object)
     const outcome =
       trouble !== null
         ? failed(trouble)
@@ -162,13 +162,13 @@ export class Reconciler {
         ? failedStatus({ generation, previous }, outcome.reason, now)
         : waitingStatus({ generation, previous }, outcome, now),
     )
-    await serveRunningMembers(withTime(scope, RECONCILE_MS), object, report)
+    await serveRunningMembers(withDeadline(scope, RECONCILE_MS), object, report)
     return outcome.kind === 'failed' ? RETRY_MS : SOON_MS
   }
 }
 
 /** The same scope with a deadline of its own. */
-function withTime<T extends Pick<ReconcileScope, 'clock' | 'budget'>>(scope: T, limitMs: number): T {
+function withDeadline<T extends Pick<ReconcileScope, 'clock' | 'budget'>>(scope: T, limitMs: number): T {
   return { ...scope, budget: budgetOf(scope.clock, limitMs, scope.budget.signal) }
 }
 
@@ -179,15 +179,20 @@ function withImage(scope: ReconcileScope, { image }: ImageChoice): ReconcileScop
 
 /** Holds the objects and passwords that the pods depend on, after they have been applied. */
 interface Foundation {
+  /** The state of the cluster's DCS. Its `system` is the system identifier, which is empty until the cluster has data. */
   readonly store: Store
   readonly pods: readonly JsonObject[]
+  /** The members' StatefulSet. */
   readonly set: StatefulSetState
   readonly image: ImageChoice
+  /** The TLS settings that the members and poolers can use now, and whether pods must wait for them. */
   readonly connections: Connections
+  /** How many pods the cluster had when it was scaled to 0. It is 0 unless the cluster is starting again now. */
   readonly stoppedWith: number
-  /** Maps each login to its password. */
+  /** Maps each login to the password in its Secret. */
   readonly known: ReadonlyMap<string, string>
   readonly secrets: Omit<UserSecrets, 'passwords'>
+  /** The passwords that the Secrets ask for, of the logins that the agents and the operator use. `applied` has those that are in effect. */
   readonly system: SystemPasswords
   readonly applied: AppliedPasswords | null
 }
@@ -244,11 +249,11 @@ async function keepFoundation(
   if (hindrance !== null) return failed(hindrance)
   const { status } = report
   const image = chooseImage({ manifest, settings, set: found.value, status, nowMs: scope.clock.wallMs() }, turns)
-  const ofData = withVersionOfData(connections.value.manifest, store, textAt(status, 'majorVersion'))
+  const manifestForData = withVersionOfData(connections.value.manifest, store, textAt(status, 'majorVersion'))
   const isCorrectable = mayCorrectBootstrap({ isClaimed: store.isClaimed, status, pods: pods.items })
   const facts = { size, passwordChanges: applied?.memberChanges ?? 0, isCorrectable }
-  const ofSet = withImage({ ...scope, manifest: ofData }, image)
-  const set = await keepStatefulSet(ofSet, found.value, pods.items, facts, report)
+  const statefulSetScope = withImage({ ...scope, manifest: manifestForData }, image)
+  const set = await keepStatefulSet(statefulSetScope, found.value, pods.items, facts, report)
   if (set.kind !== 'done') return set
   return done({
     store,
@@ -275,23 +280,23 @@ async function followManifest(
 ): Promise<Outcome<AgainMs> | Wait> {
   const { settings } = given
   if (settings.docker_image === '' && given.manifest.spec.image === null) return failed(NO_IMAGE)
-  const first = withTime(given, OBJECTS_MS)
-  const taken = await takenName(first)
+  const firstScope = withDeadline(given, APPLY_OBJECTS_MS)
+  const taken = await takenName(firstScope)
   if (taken !== null) return failed(taken)
-  const read = await readStore(first)
+  const read = await readStore(firstScope)
   if (read.kind !== 'done') return read
   const store = read.value
-  const lacking =
-    (await whyNoBackupSection(first)) ??
+  const obstacle =
+    (await whyNoBackupSection(firstScope)) ??
     (await prepareOrigin(given, store, predecessors.ended(`${given.manifest.namespace}/${given.manifest.name}`))) ??
     (await planBootstrapSql(given, store.system !== '', report))
-  if (lacking !== null) return failed(lacking)
-  const { manifest, failures } = await addInfrastructureRoles(withTime(given, OBJECTS_MS))
+  if (obstacle !== null) return failed(obstacle)
+  const { manifest, failures } = await addInfrastructureRoles(withDeadline(given, APPLY_OBJECTS_MS))
   const lastVersion = textAt(report.status, 'majorVersion')
-  const foundation = await keepFoundation(withTime({ ...given, manifest }, OBJECTS_MS), store, turns, report)
+  const foundation = await keepFoundation(withDeadline({ ...given, manifest }, APPLY_OBJECTS_MS), store, turns, report)
   if (foundation.kind !== 'done') return foundation
   const { set, pods, system, applied, image, connections } = foundation.value
-  const scope = withTime(withImage({ ...given, manifest: connections.manifest }, image), RECONCILE_MS)
+  const scope = withDeadline(withImage({ ...given, manifest: connections.manifest }, image), RECONCILE_MS)
   // A major upgrade needs the new image in every pod.
   const isLazy = settings.enable_lazy_spilo_upgrade && manifest.spec.version === lastVersion
   const revisions = set.revision === null ? null : [set.revision, ...((isLazy && set.olderImages) || [])]
@@ -330,11 +335,11 @@ async function advance(scope: ReconcileScope, report: Report, state: ClusterStat
     generation: manifest.generation,
     nowMs: clock.wallMs(),
   })
-  const usual = rolloutStep(manifest.spec.instances, state, members, parts, judged)
-  const last = withTime(scope, RECONCILE_MS)
-  const upgrade = await keepVersion(last, { store: state.store, seen, step: usual, passwords: state.known })
+  const plannedStep = rolloutStep(manifest.spec.instances, state, members, parts, judged)
+  const stepScope = withDeadline(scope, RECONCILE_MS)
+  const upgrade = await keepVersion(stepScope, { store: state.store, seen, step: plannedStep, passwords: state.known })
   const { majorVersion, previousMajorVersion } = upgrade
-  const step = await checkedStep(last, upgrade.step, state.set, state.pods)
+  const step = await checkedStep(stepScope, upgrade.step, state.set, state.pods)
   const failures = [
     seen.distrust,
     ...parts.failures,
@@ -347,10 +352,10 @@ async function advance(scope: ReconcileScope, report: Report, state: ClusterStat
     ...state.secrets.failures,
   ].filter((one) => typeof one === 'string')
   const nodes = nodesCondition({ ...members, protects: parts.protects })
-  const isCalm = step.kind === 'nothing' && seen.verdict?.writes === 'yes'
+  const isIdleAndWritable = step.kind === 'nothing' && seen.verdict?.writes === 'yes'
   const causes = {
     isUpgrading: previousMajorVersion !== null,
-    isHandingOver: !isCalm && (await isHandingOver(last, state.store.reference, seen, report.status)),
+    isHandingOver: !isIdleAndWritable && (await isHandingOver(stepScope, state.store.reference, seen, report.status)),
     unchecked: state.set.unchecked,
     imageDelay: state.image.delay?.text,
     reportsSyncFailed: scope.settings.report_sync_failed,
@@ -363,13 +368,13 @@ async function advance(scope: ReconcileScope, report: Report, state: ClusterStat
     (previous, now) => ({ ...clusterStatus({ ...facts, previous }, now), previousMajorVersion, ...restarts }),
     stepEvent(step),
   )
-  const isAnnounced = await announceRemovals(last, seen, { replicas: state.set.replicas, step })
-  const isTaken = await takeStep(last, report, state, step, judged)
+  const isAnnounced = await announceRemovals(stepScope, seen, { replicas: state.set.replicas, step })
+  const isTaken = await takeStep(stepScope, report, state, step, judged)
   if (!isTaken || failures.length > 0) return done(RETRY_MS)
   if (textAt(report.status, 'PostgresClusterStatus') !== 'Running') return done(SOON_MS)
   if (!isAnnounced || parts.status.slowQuery) return done(RETRY_MS)
   // Passwords rotate only in a healthy cluster, so that a new one works at once.
-  const rotated = await rotatePasswords(last, state.secrets.references)
+  const rotated = await rotatePasswords(stepScope, state.secrets.references)
   if (rotated.kind !== 'done') return rotated
   if (rotated.value) return done(0)
   // A kubelet can report a pod as ready on a node that is NotReady. No watched object then changes when the node comes to count as lost, or is
@@ -377,7 +382,7 @@ async function advance(scope: ReconcileScope, report: Report, state: ClusterStat
   if (seen.pods.some(({ node }) => isNotReady(node))) return done(SOON_MS)
   const times = [
     writesRecheckMs(seen.verdict),
-    failoverRecheckMs(report.status, last.clock.wallMs()),
+    failoverRecheckMs(report.status, stepScope.clock.wallMs()),
     problemsRecheckMs(report.status),
     state.image.delay?.againMs,
     parts.againMs,
@@ -388,7 +393,7 @@ async function advance(scope: ReconcileScope, report: Report, state: ClusterStat
 type Members = Observation & { readonly isSynchronous: boolean; readonly isInWindow: boolean }
 type JudgedRestarts = ReturnType<typeof judgeRestarts>
 
-interface Parts {
+interface PartsOutcome {
   readonly status: Pick<
     Parameters<typeof clusterStatus>[0],
     'poolers' | 'poolerRollout' | 'teams' | 'volumeSize' | 'unexpanded' | 'slowQuery'
@@ -396,6 +401,7 @@ interface Parts {
   readonly failures: readonly string[]
   readonly refusedFields: readonly string[]
   readonly failedObjects: readonly string[]
+  /** Whom the PodDisruptionBudgets protect from a drain. */
   readonly protects: Protection
   /** Why no pod may be replaced now. */
   readonly hold: Connections['hold']
@@ -413,52 +419,57 @@ async function keepParts(
   report: Report,
   state: ClusterState,
   members: Members,
-): Promise<Parts | 'new password'> {
+): Promise<PartsOutcome | 'new password'> {
   const { manifest } = scope
   const { set, seen, known, applied, connections } = state
-  const ofBudgets = await keepBudgets(withTime(scope, OBJECTS_MS), state.pods, members)
-  const configured = await configure(withTime(scope, OBJECTS_MS), seen)
+  const budgets = await keepBudgets(withDeadline(scope, APPLY_OBJECTS_MS), state.pods, members)
+  const configured = await configure(withDeadline(scope, APPLY_OBJECTS_MS), seen)
   const contents = (): Promise<string> => databaseSizes(scope, seen.leader, known)
   const volumes = await growVolumes(
-    withTime(scope, OBJECTS_MS),
+    withDeadline(scope, APPLY_OBJECTS_MS),
     volumesOf(manifest.spec),
     { ...seen, contents },
     report,
   )
   // SQL can hang for minutes, so it is skipped while the leader has to leave a drained node. For the same reason, volumes are expanded before any of
   // this SQL runs.
-  const isDraining = drainStep({ ...members, protects: ofBudgets.protects }).kind === 'switchover'
+  const isDraining = drainStep({ ...members, protects: budgets.protects }).kind === 'switchover'
   const areCurrent = set.revision !== null && seen.pods.every(({ isCurrent }) => isCurrent)
   const passwordChange = isDraining
     ? done({ isChanged: false, lockout: null })
     : await applySystemPasswords(scope, seen, state, areCurrent, report)
   if (passwordChange.kind === 'done' && passwordChange.value.isChanged) return 'new password'
-  const ofPasswords = passwordChange.kind === 'done' ? passwordChange.value.lockout : passwordChange.reason
-  const skipsSql = isDraining || ofPasswords !== null
+  const passwordFailure = passwordChange.kind === 'done' ? passwordChange.value.lockout : passwordChange.reason
+  const skipsSql = isDraining || passwordFailure !== null
   const { failure: databases, slowQuery } = skipsSql ? NO_SQL : await runSql(scope, report, state)
   // Without a leader, `keepTeamRoles` runs no SQL and only says whether the cluster has team roles.
   const forTeams = skipsSql ? { leader: null, members: null } : seen
-  const teams = await keepTeamRoles(withTime(scope, OBJECTS_MS), state.directory, forTeams, known)
-  const rest = withTime(scope, OBJECTS_MS)
-  const [{ poolers, rollout: poolerRollout, failures: ofPoolers }, optional] = await Promise.all([
-    keepPoolers({ ...rest, manifest: connections.ofPoolers }, applied),
-    keepOptionalObjects(rest, connections.hasRestTls),
+  const teams = await keepTeamRoles(withDeadline(scope, APPLY_OBJECTS_MS), state.directory, forTeams, known)
+  const restScope = withDeadline(scope, APPLY_OBJECTS_MS)
+  const [{ poolers, rollout: poolerRollout, failures: poolerFailures }, optional] = await Promise.all([
+    keepPoolers({ ...restScope, manifest: connections.ofPoolers }, applied),
+    keepOptionalObjects(restScope, connections.hasRestTls),
   ])
   // Without a primary no pooler gets ready, and the status has to name that cause.
   const overdue = poolerRollout?.isOverdue && seen.leader?.isReady ? poolerRollout.reason : null
-  const ofTeams = teams && teams !== 'unknown' && !teams.isSynced ? 2 * TEAMS_VALID_MS : null
+  const teamsRetryMs = teams && teams !== 'unknown' && !teams.isSynced ? 2 * TEAMS_VALID_MS : null
   return {
     status: { poolers, poolerRollout, teams, volumeSize: volumes.size, unexpanded: volumes.unexpanded, slowQuery },
-    failures: [failureOf(configured), ofPasswords, ...volumes.failures, databases, ...ofPoolers, overdue].filter(
-      (one) => typeof one === 'string',
-    ),
+    failures: [
+      failureOf(configured),
+      passwordFailure,
+      ...volumes.failures,
+      databases,
+      ...poolerFailures,
+      overdue,
+    ].filter((one) => typeof one === 'string'),
     refusedFields: configured.kind === 'failed' ? [] : refusedFields(manifest, configured.value.problems),
-    failedObjects: [...ofBudgets.failures, ...optional],
-    protects: ofBudgets.protects,
+    failedObjects: [...budgets.failures, ...optional],
+    protects: budgets.protects,
     // After a failed password change no pod is replaced, because a pod with an older template would start with a password that the server lacks.
     hold: passwordChange.kind === 'failed' ? { kind: 'wait', reason: passwordChange.reason } : connections.hold,
     isSpreading: configured.kind === 'failed' || configured.value.isSpreading,
-    againMs: ofTeams === null ? volumes.againMs : Math.min(ofTeams, volumes.againMs ?? ofTeams),
+    againMs: teamsRetryMs === null ? volumes.againMs : Math.min(teamsRetryMs, volumes.againMs ?? teamsRetryMs),
   }
 }
 
@@ -482,7 +493,7 @@ function rolloutStep(
   wanted: number,
   { set, stoppedWith }: Foundation,
   members: Members,
-  { hold, isSpreading, protects }: Parts,
+  { hold, isSpreading, protects }: PartsOutcome,
   { restarts, isSettling }: JudgedRestarts,
 ): RolloutStep {
   if (set.revision === null) return { kind: 'wait', reason: 'Kubernetes has not observed the new template yet' }
@@ -507,7 +518,7 @@ async function takeStep(
   const isStop = step.kind === 'scale' && step.to === 0
   const failure =
     (isStop ? await noteStoppedSize(scope, set.replicas) : null) ??
-    (await perform(withTime(scope, RECONCILE_MS), step, seen, onRestart))
+    (await perform(withDeadline(scope, RECONCILE_MS), step, seen, onRestart))
   for (const member of restarted)
     await report.tell(() => ({ restarts: withRestart(records, member, { generation, nowMs: scope.clock.wallMs() }) }))
   if (failure !== null) await report.tell((previous, now) => failedStatus({ generation, previous }, failure, now))

@@ -22,7 +22,7 @@ const READABLE_LOG = { log_destination: 'stderr', lc_messages: 'C' }
 /** Matches the settings that recovery and pg_upgrade depend on: limits, the content of the WAL, and libraries with their own settings. */
 const NEEDED_FOR_RECOVERY =
   /^\s*(max_(connections|prepared_transactions|locks_per_transaction|worker_processes|wal_senders|replication_slots|active_replication_origins)|wal_level|wal_log_hints|track_commit_timestamp|shared_preload_libraries|dynamic_library_path|\w+\.[\w.]+)[\s=]/i
-const QUESTION_MS = 60_000
+const READ_SETTING_LIMIT_MS = 60_000
 
 /**
  * PostgreSQL replays CREATE TABLESPACE with the original folder, so a copy could write into the files of the member on this host.
@@ -59,12 +59,12 @@ export async function startIsolated(place: CopyPlace, clock: Clock, signal: Abor
   }
   // The other settings go into postgresql.auto.conf, because what ALTER SYSTEM has set there overrides the main file.
   await appendFile(join(dataDir, 'postgresql.auto.conf'), `\n${printSettings(settings)}`)
-  const endToo = (): boolean => signalCopy(dataDir, 'SIGQUIT')
-  process.prependOnceListener('exit', endToo)
+  const stopServer = (): boolean => signalCopy(dataDir, 'SIGQUIT')
+  process.prependOnceListener('exit', stopServer)
   try {
     return await startCopy(place, clock, signal)
   } finally {
-    process.removeListener('exit', endToo)
+    process.removeListener('exit', stopServer)
   }
 }
 
@@ -92,7 +92,7 @@ async function installedLibraries(
   // Every installation has plpgsql. If it is not in this folder, the libraries are elsewhere.
   if (!isInstalled('plpgsql')) return {}
   const argv = [join(binDir, 'postgres'), '-D', dataDir, '-C', 'shared_preload_libraries']
-  const answer = await runTool(argv, { limitMs: QUESTION_MS, signal })
+  const answer = await runTool(argv, { limitMs: READ_SETTING_LIMIT_MS, signal })
   if (answer.kind === 'failed') return {}
   const names = answer.output.split(',').map((name) => name.trim())
   return { shared_preload_libraries: names.filter((name) => !/^\w+$/.test(name) || isInstalled(name)).join() }

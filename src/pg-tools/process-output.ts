@@ -11,20 +11,20 @@ const LINE_MAX = 64 * 1024
 export function followLines(stream: NodeJS.ReadableStream | null, take: (line: string) => boolean): Collected {
   if (!stream) return { text: () => '', done: Promise.resolve() }
   let rest = ''
-  const hand = (line: string): void => {
+  const deliver = (line: string): void => {
     if (!take(line)) process.stderr.write(`${line}\n`)
   }
   stream.setEncoding('utf8')
   stream.on('data', (piece: string) => {
     const lines = (rest + piece).split(/\r\n|\r(?!$)|\n/)
     rest = lines.pop() ?? ''
-    for (const line of lines) hand(line)
+    for (const line of lines) deliver(line)
     if (rest.length < LINE_MAX) return
-    hand(rest)
+    deliver(rest)
     rest = ''
   })
   const atEnd = (): void => {
-    if (rest !== '') hand(rest.replace(/\r$/, ''))
+    if (rest !== '') deliver(rest.replace(/\r$/, ''))
     rest = ''
   }
   return { text: () => '', done: closed(stream).then(atEnd) }

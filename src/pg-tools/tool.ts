@@ -1,3 +1,4 @@
+/** Runs a command-line tool, such as pgBackRest or `postgres -C`, under a time limit, and reduces a failure to one line that a DBA can act on. */
 import { UNTRANSLATED } from '../cluster/connections/child-environment.ts'
 import { inOneLine } from '../cluster/text/values.ts'
 import { later } from '../cluster/time.ts'
@@ -48,12 +49,12 @@ export async function runTool(argv: readonly string[], options: ToolOptions): Pr
   }
   // Ctrl-C ends matriarchctl at once. The tool must end too, or it could go on filling the disk for hours.
   process.prependOnceListener('exit', terminate)
-  const untaken = { stdout: '', stderr: '' }
+  const unconsumed = { stdout: '', stderr: '' }
   const onOutputLine = (line: string): void => {
-    if (!options.onOutputLine?.(line) && untaken.stdout.length < KEEP_BYTES.stdout) untaken.stdout += `${line}\n`
+    if (!options.onOutputLine?.(line) && unconsumed.stdout.length < KEEP_BYTES.stdout) unconsumed.stdout += `${line}\n`
   }
   const onErrorLine = (line: string): boolean => {
-    if (!options.onErrorLine?.(line)) untaken.stderr = `${untaken.stderr}${line}\n`.slice(-KEEP_BYTES.stderr)
+    if (!options.onErrorLine?.(line)) unconsumed.stderr = `${unconsumed.stderr}${line}\n`.slice(-KEEP_BYTES.stderr)
     return true
   }
   const readers = { ...(options.onOutputLine && { onOutputLine }), ...(options.onErrorLine && { onErrorLine }) }
@@ -64,7 +65,7 @@ export async function runTool(argv: readonly string[], options: ToolOptions): Pr
   )
   process.removeListener('exit', terminate)
   limit.done()
-  const [stdout, stderr] = [collected.stdout || untaken.stdout, collected.stderr || untaken.stderr]
+  const [stdout, stderr] = [collected.stdout || unconsumed.stdout, collected.stderr || unconsumed.stderr]
   if (failure === 'not-started') return { kind: 'failed', reason: stderr }
   if (limit.signal.aborted) {
     const cancelled = limit.signal.reason === options.signal.reason

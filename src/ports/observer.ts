@@ -1,4 +1,7 @@
-/** The interfaces that `matriarch observe` is limited to. No method here changes the DCS, PostgreSQL, Patroni or a file. */
+/**
+ * `matriarch observe` runs beside a member that Patroni manages, and shows what Matriarch would report there. These are the interfaces that it is
+ * limited to. No method here changes the DCS, PostgreSQL, Patroni or a file.
+ */
 import type { ClusterView } from '../cluster/keys/view.ts'
 import type { MemberProblem } from '../cluster/reports/member-problem.ts'
 import type { ClusterSettings } from '../cluster/settings/settings.ts'
@@ -34,6 +37,7 @@ export interface ObserverPorts {
     problems(): readonly MemberProblem[]
     checkup(settings: ClusterSettings): Promise<Checkup>
   }
+  /** Remembers the members whose member key has expired. */
   readonly lost: {
     note(view: ClusterView, now: Instant): void
     list(now: Instant, settings: ClusterSettings): readonly LostMember[]

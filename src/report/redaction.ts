@@ -1,6 +1,6 @@
-// Secrets are kept out of a report in three steps. First, fields with free text are hidden unless they are known to be harmless. Second, each hidden
-// value is masked wherever else it appears. Third, anything that looks like a secret is masked in all text. Because of the second step, `learn` must
-// have seen every document before the first call of `object` or `text`.
+// Secrets are kept out of a support bundle in three steps. First, fields with free text are hidden unless they are known to be harmless. Second, each
+// hidden value is masked wherever else it appears. Third, anything that looks like a secret is masked in all text. Because of the second step,
+// `learn` must have seen every document before the first call of `object` or `text`.
 import { isObject, type Json, type JsonObject, parseJson } from '../cluster/text/json.ts'
 import { isSecretName, KnownValues, STARS } from './secret-text.ts'
 
@@ -15,10 +15,12 @@ export class Redaction {
   /** False while `learn` collects the secrets, and true from the first call of `object`. Both passes walk a document with the same methods. */
   protected isWriting = false
 
+  /** The first pass: collects the secrets of a document. */
   learn(object: JsonObject): void {
     this.whole(object)
   }
 
+  /** The second pass: returns the document without its secrets. */
   object(object: JsonObject): Json {
     this.isWriting = true
     return this.whole(object)
@@ -32,6 +34,7 @@ export class Redaction {
     return this.value('', object)
   }
 
+  /** Redacts the value of the field `key`. A string that holds JSON is redacted as a document. */
   protected value(key: string, value: Json): Json {
     if (FREE_FORM.test(key)) return this.hide(key, value, true)
     if (Array.isArray(value)) return (value as readonly Json[]).map((one) => this.value(key, one))
@@ -53,6 +56,9 @@ export class Redaction {
     return isOfExtension && !AMOUNT.test(value) ? this.hide(name, value) : this.value(name, value)
   }
 
+  /**
+   * Handles an ordinary string. The first pass collects the secrets that it marks as such, as in `password=…`, and the second masks all known ones.
+   */
   protected leaf(_key: string, text: string): Json {
     if (this.isWriting) return this.text(text)
     this.known.addMarked(text)

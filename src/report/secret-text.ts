@@ -23,8 +23,8 @@ const LABELLED_SECRET = new RegExp(
 )
 
 /** A shorter value is replaced only as a whole word, and only if it is known to be a secret. */
-const LONG = 8
-const NO_SECRET = /^(true|false|on|off|yes|no|\d{0,3})$/i
+const SUBSTRING_MIN_LENGTH = 8
+const NOT_A_SECRET = /^(true|false|on|off|yes|no|\d{0,3})$/i
 
 /**
  * Holds the values that must appear in no text, and removes them in all forms in which programs print them: plain, quoted, URL-encoded and base64.
@@ -38,14 +38,14 @@ export class KnownValues {
   /** Adds a password, or a file that holds several. */
   addSecret(value: string): void {
     this.#forms = null
-    if (!NO_SECRET.test(value.trim())) this.#secrets.add(value.trim())
+    if (!NOT_A_SECRET.test(value.trim())) this.#secrets.add(value.trim())
     this.#addParts(value)
   }
 
   /** Adds a value that may be a secret. Short ones, such as `s3` or `debug`, are skipped, because masking them would make the logs unreadable. */
   addDoubtful(value: string): void {
     this.#forms = null
-    if (value.length >= LONG) this.#possibleSecrets.add(value)
+    if (value.length >= SUBSTRING_MIN_LENGTH) this.#possibleSecrets.add(value)
     this.#addParts(value)
   }
 
@@ -81,8 +81,8 @@ export class KnownValues {
   scrub(text: string): string {
     this.#forms ??= this.#allForms()
     // PostgreSQL indents the further lines of a statement.
-    const records = this.#forms.first.reduce(without, text.replace(PRIVATE_KEY, STARS)).split(/\n(?![ \t])/)
-    return this.#forms.last.reduce(without, records.map(withoutLikelySecrets).join('\n'))
+    const records = this.#forms.first.reduce(masked, text.replace(PRIVATE_KEY, STARS)).split(/\n(?![ \t])/)
+    return this.#forms.last.reduce(masked, records.map(withoutLikelySecrets).join('\n'))
   }
 
   /** A program may print one field of a file, or the password of a URL, without the rest. */
@@ -92,7 +92,8 @@ export class KnownValues {
     for (const line of value.split('\n').map((one) => one.trim())) {
       const field = line.replace(/^[^=:]*[=:]\s*/, '').replace(/^["']|["']?,?$/g, '')
       const password = /:\/\/[^\s:/@]*:([^\s/]+)@/.exec(line)?.[1] ?? ''
-      for (const part of [line, field, password]) if (part.length >= LONG) this.#possibleSecrets.add(part)
+      for (const part of [line, field, password])
+        if (part.length >= SUBSTRING_MIN_LENGTH) this.#possibleSecrets.add(part)
     }
   }
 
@@ -119,9 +120,9 @@ function formsOf(value: string): readonly string[] {
   return [value, ...quoted, encodeURIComponent(bytes.toString()), bytes.toString('base64').replace(/=+$/, '')]
 }
 
-function without(text: string, value: string): string {
+function masked(text: string, value: string): string {
   if (!text.includes(value)) return text
-  if (value.length >= LONG) return text.replaceAll(value, STARS)
+  if (value.length >= SUBSTRING_MIN_LENGTH) return text.replaceAll(value, STARS)
   const literal = value.replace(/[\\^$.*+?()[\]{}|]/g, '\\$&')
   return text.replace(new RegExp(`(?<![a-zA-Z0-9])${literal}(?![a-zA-Z0-9])`, 'g'), STARS)
 }

@@ -72,7 +72,7 @@ export async function loadRouterConfiguration(path: string): Promise<RouterConfi
     const paths = scopes.flatMap((scope) => SECRETS.map((secret) => ['clusters', scope, ...secret]))
     const { document, findings } = await readSecrets(written, paths)
     const problems = findings.filter(({ severity }) => severity === 'fatal').map(printFinding)
-    return problems.length > 0 ? { kind: 'problems', problems } : interpret(document, [...findings])
+    return problems.length > 0 ? { kind: 'problems', problems } : toConfiguration(document, [...findings])
   } catch (error) {
     return { kind: 'problems', problems: [errorText(error)] }
   }
@@ -83,7 +83,7 @@ const HOST_MAX = 58
 
 export function readRouterConfiguration(source: string): RouterConfiguration {
   const document = parseDocument(source)
-  return typeof document === 'string' ? { kind: 'problems', problems: [document] } : interpret(document, [])
+  return typeof document === 'string' ? { kind: 'problems', problems: [document] } : toConfiguration(document, [])
 }
 
 /** @returns the reason as a string if the text is no mapping */
@@ -93,7 +93,7 @@ function parseDocument(source: string): JsonObject | string {
   return isObject(parsed.value) ? parsed.value : 'expected a mapping with the key "clusters"'
 }
 
-function interpret(document: JsonObject, findings: Finding[]): RouterConfiguration {
+function toConfiguration(document: JsonObject, findings: Finding[]): RouterConfiguration {
   const root = new Section(document, [], findings)
   const clusters = root.section('clusters')
   if (Object.keys(clusters.document).length === 0) root.fatal('clusters', 'names no cluster')
@@ -113,12 +113,12 @@ function interpret(document: JsonObject, findings: Finding[]): RouterConfigurati
       scopes[1] ?? '',
       `${place} serves ${scopes[0]} too: each cluster needs a PgBouncer and a file of its own`,
     )
-  const told = (severity: string): readonly string[] =>
+  const messagesOf = (severity: string): readonly string[] =>
     findings.filter((one) => (one.severity === 'warning') === (severity === 'warning')).map(printFinding)
-  const problems = told('fatal')
+  const problems = messagesOf('fatal')
   return problems.length > 0
     ? { kind: 'problems', problems }
-    : { kind: 'configuration', config, warnings: told('warning') }
+    : { kind: 'configuration', config, warnings: messagesOf('warning') }
 }
 
 /** The name includes the pooler's port. If two routers on one host had one name, a stopping primary would take the answer of one for both. */
@@ -235,7 +235,7 @@ function poolers(section: Section): readonly PoolerConfig[] {
 
 type Routes = Pick<PoolerConfig, 'databases' | 'readers'>
 
-/** Reads `lookup`, and adds a route to the database in which the lookup runs. */
+/** Reads `lookup`, by which PgBouncer gets the users' passwords from the server, and adds a route to the database in which that query runs. */
 function withLookup(section: Section, { databases, readers }: Routes): Routes & { readonly lookup: Lookup } {
   const { database } = ROUTER_LOGIN
   const keys = section.section('lookup')
@@ -259,11 +259,12 @@ function withLookup(section: Section, { databases, readers }: Routes): Routes & 
 }
 
 function databaseNames(section: Section, key: string): readonly (readonly [string, string | null])[] {
-  return Object.entries(section.mapping(key)).map(([name, on]) => {
-    const isFit =
-      (name === '*' || DATABASE.test(name)) && (on === null || (typeof on === 'string' && DATABASE.test(on)))
-    if (!isFit) section.fatal(key, `"${name}" cannot be written down: expected "name:" or "name: name on the server"`)
-    return [name, isFit && typeof on === 'string' ? on : null]
+  return Object.entries(section.mapping(key)).map(([name, serverName]) => {
+    const isValid =
+      (name === '*' || DATABASE.test(name)) &&
+      (serverName === null || (typeof serverName === 'string' && DATABASE.test(serverName)))
+    if (!isValid) section.fatal(key, `"${name}" cannot be written down: expected "name:" or "name: name on the server"`)
+    return [name, isValid && typeof serverName === 'string' ? serverName : null]
   })
 }
 

@@ -26,7 +26,10 @@ import { ServerOwner } from './server-owner.ts'
 import { checkConfiguration, takeStep } from './take-step.ts'
 import { startsAgentWith } from './units.ts'
 
-/** Runs `matriarch adopt`, which puts a running PostgreSQL under the agent without a restart. Returns the exit code. */
+/**
+ * Runs `matriarch adopt`, which puts a running PostgreSQL under the agent without a restart, or with `--join` adds this host to such a cluster. It
+ * inspects the host, prints a plan, asks for confirmation, and takes the plan's steps. Returns the exit code.
+ */
 export async function adopt(argv: readonly string[]): Promise<number> {
   const options = readOptions(argv)
   if (options === null) {
@@ -41,7 +44,7 @@ export async function adopt(argv: readonly string[]): Promise<number> {
   try {
     const found = await inspectHost(options)
     connection = found.connection
-    return await perform(found, options)
+    return await planAndRun(found, options)
   } catch (error) {
     process.stderr.write(`matriarch adopt: ${errorText(error)}\n`)
     return 1
@@ -50,13 +53,13 @@ export async function adopt(argv: readonly string[]): Promise<number> {
   }
 }
 
-interface Found {
+interface InspectedHost {
   readonly facts: Facts
   readonly owner: ServerOwner
   readonly connection: SqlConnection | null
 }
 
-async function perform(found: Found, { network, dryRun, yes }: AdoptOptions): Promise<number> {
+async function planAndRun(found: InspectedHost, { network, dryRun, yes }: AdoptOptions): Promise<number> {
   const { facts } = found
   const verdict = planAdoption(facts, network)
   if (verdict.kind === 'refused') {
@@ -110,7 +113,7 @@ async function confirm(): Promise<boolean> {
 }
 
 /** Gathers the facts for the plan. `present` is this host's configuration file, if there is one, and `other` is that of `--join`. */
-async function inspectHost(options: AdoptOptions): Promise<Found> {
+async function inspectHost(options: AdoptOptions): Promise<InspectedHost> {
   const path = resolve(options.config)
   const present = await readDocument(path)
   const other = options.join === null ? null : await readDocument(options.join)
@@ -119,16 +122,18 @@ async function inspectHost(options: AdoptOptions): Promise<Found> {
   const dataDir = running ?? options.dataDir ?? dataDirOf(present ?? other ?? {})
   const owner = new ServerOwner(await ownerOf(dataDir))
   const hasService = await startsAgentWith(path)
+  // From here on, the command runs as the owner of the data directory.
   owner.become()
-  refuse(oldData(dataDir))
+  throwIfRefused(oldData(dataDir))
 
   const connection = running === null ? null : connectLocally(running, owner.name)
   try {
     const server = connection && running !== null ? await findServer(running, connection) : null
     const agentRuns = present !== null && (await agentReport(present)) !== null
     const joins = other !== null && !agentRuns
-    const known = other ?? present
-    const cluster = known && (joins || agentRuns || isExternalStore(known)) ? await findCluster(known) : null
+    const knownConfig = other ?? present
+    const cluster =
+      knownConfig && (joins || agentRuns || isExternalStore(knownConfig)) ? await findCluster(knownConfig) : null
     const document = present ?? newDocument(options, { server, dataDir, other, cluster })
     const isNew = !present && !joins && isExternalStore(document)
     const facts: Facts = {
@@ -147,7 +152,7 @@ async function inspectHost(options: AdoptOptions): Promise<Found> {
   }
 }
 
-function refuse(reason: string | null): void {
+function throwIfRefused(reason: string | null): void {
   if (reason !== null) throw new Error(`${reason}. Nothing was changed.`)
 }
 
@@ -185,29 +190,30 @@ function isExternalStore(document: JsonObject): boolean {
   return !isObject(document['raft'])
 }
 
-interface Origin {
+interface ConfigurationSources {
   readonly server: FoundServer | null
   readonly dataDir: string
   readonly other: JsonObject | null
   readonly cluster: FoundCluster | null
 }
 
-function newDocument(options: AdoptOptions, { server, dataDir, other, cluster }: Origin): JsonObject {
+function newDocument(options: AdoptOptions, { server, dataDir, other, cluster }: ConfigurationSources): JsonObject {
   const environment = readEnvironment(process.env).document
   const address = options.address ?? onlyAddress()
   const name = options.name ?? hostname()
   if (other) {
-    const isKept = server?.isStandby === true
+    const keepsStandby = server?.isStandby === true
     // With `config_dir`, a copy of the leader comes with settings that name the leader's data directory, so this host must use the same path.
-    const usual = dataDirOf(other)
-    if (!server && at(other, 'postgresql')['config_dir'] !== undefined && dataDir !== usual)
-      throw new Error(`a new host has its data where the others have them: ${usual}`)
+    const theirDataDir = dataDirOf(other)
+    if (!server && at(other, 'postgresql')['config_dir'] !== undefined && dataDir !== theirDataDir)
+      throw new Error(`a new host has its data where the others have them: ${theirDataDir}`)
     // The other member's `bin_dir` is preferred if it exists here, so that this host gets the same version.
-    const same = textForm(at(other, 'postgresql')['bin_dir'] ?? '')
-    const binDir = server?.running.binDir ?? (existsSync(join(same, 'postgres')) ? same : findPostgres(''))
+    const theirBinDir = textForm(at(other, 'postgresql')['bin_dir'] ?? '')
+    const binDir =
+      server?.running.binDir ?? (existsSync(join(theirBinDir, 'postgres')) ? theirBinDir : findPostgres(''))
     if (binDir === null) throw new Error('PostgreSQL is not installed here')
-    if (!server) refuse(oldServer({ dataDir, binDir, binName: {} }))
-    const host = { name, address, dataDir, binDir, server: isKept ? server : null, voters: cluster?.voters ?? [] }
+    if (!server) throwIfRefused(oldServer({ dataDir, binDir, binName: {} }))
+    const host = { name, address, dataDir, binDir, server: keepsStandby ? server : null, voters: cluster?.voters ?? [] }
     return mergePatch(joiningConfiguration(other, host), environment)
   }
   if (!server) throw new Error('No PostgreSQL runs here. To make this host a copy of another: --join')

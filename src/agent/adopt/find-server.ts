@@ -54,7 +54,7 @@ export async function rowsOf(connection: SqlConnection, sql: string): Promise<re
   throw new UnknownServerError(`PostgreSQL: ${outcome.kind === 'error' ? outcome.message : outcome.reason}`)
 }
 
-const ABOUT = `SELECT current_setting('is_superuser') = 'on' AS super, current_setting('server_version_num')::int AS number,
+const SERVER_FACTS = `SELECT current_setting('is_superuser') = 'on' AS super, current_setting('server_version_num')::int AS number,
   current_setting('server_version') AS version, current_setting('config_file') AS config_file,
   current_setting('hba_file') AS hba_file, current_setting('data_directory') AS data_directory, current_setting('ident_file') AS ident_file, pg_is_in_recovery() AS standby,
   current_setting('data_checksums') = 'on' AS checksums,
@@ -63,7 +63,7 @@ const RECEIVER = `SELECT current_setting('primary_conninfo') AS conninfo, curren
 const SLOTS = 'SELECT slot_name AS name, slot_type AS type FROM pg_replication_slots ORDER BY 1'
 const STANDBYS = `SELECT DISTINCT application_name AS name FROM pg_stat_replication WHERE state = 'streaming' ORDER BY 1`
 /** The objects that initdb creates have OIDs below 16384, so any higher one was created by a user. */
-const MADE_BY_SOMEBODY = `SELECT EXISTS (SELECT FROM pg_database WHERE oid >= 16384)
+const HAS_USER_OBJECTS = `SELECT EXISTS (SELECT FROM pg_database WHERE oid >= 16384)
   OR EXISTS (SELECT FROM pg_class WHERE oid >= 16384) OR EXISTS (SELECT FROM pg_authid WHERE oid >= 16384) AS used`
 
 /** Reads all that the plan needs. Throws an UnknownServerError if the server cannot be queried. */
@@ -71,7 +71,7 @@ export async function findServer(dataDir: string, connection: SqlConnection): Pr
   const one = async (sql: string): Promise<JsonObject> => (await rowsOf(connection, sql))[0] ?? {}
   const names = async (sql: string): Promise<readonly string[]> =>
     (await rowsOf(connection, sql)).map(({ name }) => textForm(name ?? ''))
-  const about = await one(ABOUT)
+  const about = await one(SERVER_FACTS)
   if (about['super'] !== true)
     throw new UnknownServerError('A superuser is needed: name one by PGUSER, and its password by PGPASSWORD')
   const text = (key: string): string => textForm(about[key] ?? '')
@@ -106,7 +106,7 @@ export async function findServer(dataDir: string, connection: SqlConnection): Pr
       type: textForm(type ?? ''),
     })),
     standbys: await names(STANDBYS),
-    holdsUserData: (await one(MADE_BY_SOMEBODY))['used'] !== false,
+    holdsUserData: (await one(HAS_USER_OBJECTS))['used'] !== false,
     mayWriteConfiguration: isWritable(dirname(configFile)),
     unit: unitOf(readPostmasterFile(dataDir)?.pid ?? 0),
   }

@@ -10,16 +10,19 @@ const LIMIT_MS = 2000
 /** The packet that triggers an ARP announcement goes to the discard port, where no service is expected to listen. */
 const DISCARD_PORT = 9
 
-/** Adds, removes and announces the virtual IP. That runs the program `ip`, which needs the capability CAP_NET_ADMIN. */
+/**
+ * Adds, removes and announces the virtual IP. That runs the program `ip`, which needs the capability CAP_NET_ADMIN. `limit` gives the address a
+ * lifetime, after which the kernel removes it even if the agent is gone.
+ */
 export function networkTools(random: Random): NetworkTools {
   const batch = new IpBatch()
   const ip = async (action: string, address: VirtualIpConfig): Promise<unknown> => {
     await batch.end()
-    return run('ip', words(action, address), { timeout: LIMIT_MS })
+    return run('ip', ipArguments(action, address), { timeout: LIMIT_MS })
   }
   return {
     limit: (address, seconds) =>
-      batch.send([...words('replace', address), 'valid_lft', `${seconds}`, 'preferred_lft', `${seconds}`]),
+      batch.send([...ipArguments('replace', address), 'valid_lft', `${seconds}`, 'preferred_lft', `${seconds}`]),
     add: async (address) => {
       await ip('replace', address)
     },
@@ -32,7 +35,7 @@ export function networkTools(random: Random): NetworkTools {
   }
 }
 
-function words(action: string, { ip, prefix, device }: VirtualIpConfig): readonly string[] {
+function ipArguments(action: string, { ip, prefix, device }: VirtualIpConfig): readonly string[] {
   return ['address', action, `${ip}/${prefix}`, 'dev', device]
 }
 

@@ -4,7 +4,10 @@ import { findInstallation, type Installation } from '../../upgrade/check/target.
 import type { Generation } from '../../upgrade/core/in-place/record.ts'
 import type { SettingsSource } from '../settings-source.ts'
 
-/** Lets the agent use the programs that fit its data, so that no member needs a new `bin_dir` in the middle of an upgrade. */
+/**
+ * Selects the PostgreSQL binaries whose major version fits the data directory, so that no member needs a new `bin_dir` in the middle of an in-place
+ * upgrade. A `Generation` describes the cluster under one major version.
+ */
 export class Programs {
   readonly #settings: SettingsSource
   readonly #log: Log
@@ -17,8 +20,8 @@ export class Programs {
 
   /** Tries `postgresql.bin_dir`, the upgrade's `--bin-dir`, and then the packages' paths. Throws if this host has none of that version. */
   async find({ major, binDir }: Generation, signal: AbortSignal): Promise<Installation> {
-    const own = this.#settings.configuredBinDir
-    const configured = own === '' ? (process.env['PATH'] ?? '').split(delimiter) : [own]
+    const configuredDir = this.#settings.configuredBinDir
+    const configured = configuredDir === '' ? (process.env['PATH'] ?? '').split(delimiter) : [configuredDir]
     for (const folder of [...configured, binDir, null]) {
       const found = await findInstallation(major, folder, signal)
       if ('binDir' in found) return found
@@ -28,15 +31,15 @@ export class Programs {
 
   /** A `generation` of `null` selects the configured binaries. */
   async use(generation: Generation | null, signal: AbortSignal): Promise<void> {
-    const own = this.#settings.configuredBinDir
-    const wanted = generation ? `${generation.major} ${own}` : ''
+    const configuredDir = this.#settings.configuredBinDir
+    const wanted = generation ? `${generation.major} ${configuredDir}` : ''
     if (wanted === this.#chosenFor) return
     const found = generation && (await this.find(generation, signal).catch(() => null))
     // If this host lacks the binaries of that version, nothing changes. The HA cycle reports the mismatch, and the binaries may be installed later.
     if (generation && !found) return
     this.#chosenFor = wanted
     this.#settings.usePrograms(found?.binDir ?? null)
-    if (found && found.binDir !== own)
+    if (found && found.binDir !== configuredDir)
       this.#log.warning(
         `The cluster has PostgreSQL ${found.major}: using ${found.binDir}. Set postgresql.bin_dir to it`,
       )

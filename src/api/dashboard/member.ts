@@ -12,11 +12,11 @@ import { type Look, statusDocument, takePicture, walHeldFor } from '../monitorin
 import type { Stuck } from './commit-watch.ts'
 
 /** A member waits at most this long for its PostgreSQL, because the caller also wants the other members' answers. */
-const PATIENCE_MS = 1_000
+const QUERY_LIMIT_MS = 1_000
 /** Only the newest reports of diverged WAL are included, to keep the document small. */
 const DIVERGED_MAX = 10
 /** Two observations this far apart show whether commits are stuck. */
-const SECOND_LOOK_MS = 600
+const RECHECK_AFTER_MS = 600
 
 /**
  * `GET /dashboard/member` returns the status document, with further facts about this member under `dashboard`. The member that answers
@@ -27,57 +27,58 @@ export async function memberDocument(call: ReadingCall): Promise<JsonObject> {
   const ports = control.insight.unreachedPorts?.()
   const log = control.insight.serverLog?.()
   const size = status.holdsLock && status.state === 'running' ? control.insight.dataSize?.() : null
-  let look = await observer.recent(status, PATIENCE_MS)
-  let stuck = checkForStuckCommits(call, look)
+  let query = await observer.recent(status, QUERY_LIMIT_MS)
+  let stuck = checkForStuckCommits(call, query)
+  // A commit is waiting, and only a second query can tell whether it is stuck.
   if (dashboard.commits.isUnsure) {
     // Later requests can share this answer, so the pause goes on when this client has gone.
-    await clock.sleep(withDistance(SECOND_LOOK_MS, 'message', control.insight), new AbortController().signal)
-    look = await observer.fresh(control.status())
-    stuck = checkForStuckCommits(call, look)
+    await clock.sleep(withDistance(RECHECK_AFTER_MS, 'message', control.insight), new AbortController().signal)
+    query = await observer.fresh(control.status())
+    stuck = checkForStuckCommits(call, query)
   }
-  const observation = look.kind === 'observed' ? look.observation : null
-  const now = withoutEndedWait(control.status(), observation)
+  const observation = query.kind === 'observed' ? query.observation : null
+  const latest = withoutEndedWait(control.status(), observation)
   const wallMs = clock.wallMs()
   const { insight } = control
-  const window = now.backups?.window
+  const window = latest.backups?.window
   const warmth = control.warming?.warmth
-  const commits = observation && syncMode(now.settings) !== 'off' ? await commitSettingsOf(call) : null
+  const commits = observation && syncMode(latest.settings) !== 'off' ? await commitSettingsOf(call) : null
   const unreached = (await ports) ?? []
   const serverLog = await log
   const sizeBytes = await size
-  const archive = observation?.archiver?.isOn === false ? 'off' : observation && now.archiving?.state
+  const archive = observation?.archiver?.isOn === false ? 'off' : observation && latest.archiving?.state
   const lacksStream = observation?.inRecovery && !observation.walReceiver?.latestEndLsn
   const streamError = lacksStream ? await insight.streamError?.() : null
   const otherSite = insight.otherSite?.()
   // A query that failed before the server ran does not show that the running server is silent.
-  const isTooEarly = look.kind === 'failed' && status.state !== 'running'
+  const isTooEarly = query.kind === 'failed' && status.state !== 'running'
   return {
-    ...statusDocument(takePicture(isTooEarly ? status : now, look)),
+    ...statusDocument(takePicture(isTooEarly ? status : latest, query)),
     dashboard: {
       now: wallMs,
-      holds_lock: now.holdsLock,
+      holds_lock: latest.holdsLock,
       lease_left_ms: Math.round(insight.leaseLeftMs()),
       store_heard_ms_ago: Math.round(insight.storeHeardMsAgo()),
       ...(insight.isStoreSilent() ? { store_silent: true } : {}),
-      action: now.longAction,
-      ...waitJson(now.wait, clock.now()),
+      action: latest.longAction,
+      ...waitJson(latest.wait, clock.now()),
       upstream: upstreamOf(observation),
       ...(stuck ? { stuck_ms: Math.round(stuck.forMs), stuck_on: stuck.on } : {}),
       ...(insight.isServerSuspended() ? { suspended: true } : {}),
-      ...(now.isClosed ? { closed: true } : {}),
-      ...(now.divergedWal?.length ? { diverged_wal: now.divergedWal.slice(0, DIVERGED_MAX) } : {}),
+      ...(latest.isClosed ? { closed: true } : {}),
+      ...(latest.divergedWal?.length ? { diverged_wal: latest.divergedWal.slice(0, DIVERGED_MAX) } : {}),
       ...(observation?.replayDelayed ? { replay_delayed: true } : {}),
-      ...(now.settings.standbyCluster && observation?.withoutWalMs !== undefined
+      ...(latest.settings.standbyCluster && observation?.withoutWalMs !== undefined
         ? { without_wal_ms: observation.withoutWalMs }
         : {}),
       ...(unreached.length > 0 ? { unreached_ports: unreached.map((one) => ({ ...one })) } : {}),
       ...(insight.rehearsal ? { replication_logins: loginsJson(insight.rehearsal.logins) } : {}),
       ...(insight.isCheckupPending?.() ? { checkup_pending: true } : {}),
       ...(insight.isAgentStopping?.() ? { agent_stopping: true } : {}),
-      ...(now.holdsLock ? fastFailoverOf(call) : {}),
+      ...(latest.holdsLock ? fastFailoverOf(call) : {}),
       ...(commits ? { commit_settings: commits } : {}),
       ...(window ? { recovery_window: windowDocument(window) } : {}),
-      ...(now.backups ? { backups: { age_seconds: now.backups.ageSeconds } } : {}),
+      ...(latest.backups ? { backups: { age_seconds: latest.backups.ageSeconds } } : {}),
       ...(insight.routers ? { routers: insight.routers().toSorted() } : {}),
       ...(insight.roundTrips ? { round_trips_ms: insight.roundTrips() } : {}),
       ...(warmth ? { warmth: { ...warmth } } : {}),
@@ -122,7 +123,7 @@ function fastFailoverOf({ control }: ReadingCall): JsonObject {
 
 /** The query outlives a client that has gone, such as a scrape, because cancelling it would close the connection that health checks use. */
 async function commitSettingsOf(call: ReadingCall): Promise<JsonObject | null> {
-  const found = await onItsOwn(call, PATIENCE_MS, ({ signal }) => call.control.insight.commitSettings(signal))
+  const found = await onItsOwn(call, QUERY_LIMIT_MS, ({ signal }) => call.control.insight.commitSettings(signal))
   return (
     found && {
       fsync: found.fsync,
@@ -133,8 +134,8 @@ async function commitSettingsOf(call: ReadingCall): Promise<JsonObject | null> {
   )
 }
 
-function checkForStuckCommits({ dashboard, control }: ReadingCall, look: Look): Stuck | null {
-  return look.kind === 'observed' ? dashboard.commits.note(look.observation, control.insight) : null
+function checkForStuckCommits({ dashboard, control }: ReadingCall, query: Look): Stuck | null {
+  return query.kind === 'observed' ? dashboard.commits.note(query.observation, control.insight) : null
 }
 
 function upstreamOf(observation: Observation | null): string | null {

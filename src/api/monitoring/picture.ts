@@ -1,3 +1,4 @@
+/** Builds the JSON document that `GET /patroni` and the health checks return, from the agent's state and the last query of PostgreSQL. */
 import { parseStandbyNames } from '../../cluster/connections/standby-names.ts'
 import type { InstanceState, Role } from '../../cluster/instance.ts'
 import { isVoter } from '../../cluster/keys/sync-state.ts'
@@ -39,12 +40,12 @@ export function isWorthAsking(state: InstanceState): boolean {
   return state === 'running' || state === 'restarting' || state === 'starting'
 }
 
-export function takePicture(status: MemberStatus, look: Look): Picture {
-  if (look.kind !== 'observed') {
-    const state = look.kind === 'failed' && status.state === 'running' ? 'unknown' : status.state
+export function takePicture(status: MemberStatus, query: Look): Picture {
+  if (query.kind !== 'observed') {
+    const state = query.kind === 'failed' && status.state === 'running' ? 'unknown' : status.state
     return { status, state, role: status.role, observation: null, replicationState: null, standby: null }
   }
-  const { observation } = look
+  const { observation } = query
   const seen: Role = observation.inRecovery ? 'replica' : 'primary'
   const role = seen === 'replica' && status.settings.standbyCluster ? status.role : seen
   return {
@@ -70,12 +71,12 @@ function standbyKind({ name, settings, view }: MemberStatus): Picture['standby']
 }
 
 /** Builds the document of `GET /patroni` and of health checks, with the keys and their order as in spec rest-api.md 5. */
-export function statusDocument(picture: Picture): JsonObject {
-  const { status, observation } = picture
+export function statusDocument(snapshot: Picture): JsonObject {
+  const { status, observation } = snapshot
   const tags = publishedTags(status.effectiveTags)
   return {
-    state: picture.state,
-    ...(observation ? serverPart(picture, observation) : { role: picture.role }),
+    state: snapshot.state,
+    ...(observation ? serverPart(snapshot, observation) : { role: snapshot.role }),
     ...flag('pause', status.settings.paused),
     ...flag('cluster_unlocked', !status.view || lockOwner(status.view) === null),
     ...flag('failsafe_mode_is_active', status.failsafeActive),
@@ -114,6 +115,7 @@ function lacksStandby({ name, view, settings }: MemberStatus, seen: Observation)
   return usable.length < (seen.inRecovery ? Math.max(needed, 1) : needed)
 }
 
+/** A standby's `vote` gives a candidate in an election what it needs to compare itself with this member, above all where this member's WAL ends. */
 function votePart(
   { view, walProof = null, isIncomplete, heardTimeline, promotionFailed, seesPrimary }: MemberStatus,
   seen: Observation,
@@ -141,8 +143,8 @@ function clonePart({ cloneProgress }: MemberStatus): JsonObject {
   return { clone: { done_bytes: doneBytes, ...(totalBytes === null ? {} : { total_bytes: totalBytes }) } }
 }
 
-function serverPart(picture: Picture, observation: Observation): JsonObject {
-  const { status, role, standby, replicationState } = picture
+function serverPart(snapshot: Picture, observation: Observation): JsonObject {
+  const { status, role, standby, replicationState } = snapshot
   const senders = observation.walSenders.map((sender) => ({
     usename: sender.userName,
     application_name: sender.applicationName,

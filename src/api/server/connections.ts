@@ -20,10 +20,10 @@ interface Connection {
   /** A request is being answered. */
   isBusy: boolean
   /** These requests have arrived behind the current one. */
-  readonly waiting: Turn[]
+  readonly waiting: QueuedRequest[]
 }
 
-interface Turn {
+interface QueuedRequest {
   readonly response: ServerResponse
   readonly serve: () => void
 }
@@ -45,8 +45,8 @@ export class Connections {
   /** @returns the address of the client that lost a connection to make room for this socket, or `null` if there was room */
   admit(socket: Socket): string | null {
     const client = clientAddress(socket.remoteAddress)
-    const crowded = this.#crowdedBy(client)
-    const dropped = crowded && longestAtRest(crowded)
+    const crowded = this.#evictionPool(client)
+    const dropped = crowded && longestIdle(crowded)
     if (dropped) {
       this.#forget(dropped)
       dropped.socket.destroy()
@@ -74,18 +74,18 @@ export class Connections {
     for (const { socket } of this.#open.values()) socket.destroy()
   }
 
-  #serve(connection: Connection, socket: Socket, { response, serve }: Turn): void {
+  #serve(connection: Connection, socket: Socket, { response, serve }: QueuedRequest): void {
     connection.isBusy = true
     response.once('close', () => {
       const next = connection.waiting.shift()
       // After an answer that closes the connection, no further request is processed (RFC 9112, 9.6).
       if (next && socket.writable) this.#serve(connection, socket, next)
-      else this.#rest(connection)
+      else this.#markIdle(connection)
     })
     serve()
   }
 
-  #rest(connection: Connection): void {
+  #markIdle(connection: Connection): void {
     connection.isBusy = false
     const own = this.#ofClients.get(connection.client)
     // A connection that was just used becomes the last to be dropped.
@@ -93,7 +93,7 @@ export class Connections {
   }
 
   /** Returns the connections from which one must be closed before this client gets a new one, or `null` if there is room. */
-  #crowdedBy(client: string): ReadonlySet<Connection> | null {
+  #evictionPool(client: string): ReadonlySet<Connection> | null {
     const own = this.#ofClients.get(client)
     if (own && own.size >= this.#limits.ofOneClient) return own
     if (this.#open.size < this.#limits.all) return null
@@ -111,7 +111,7 @@ export class Connections {
   }
 }
 
-function longestAtRest(connections: ReadonlySet<Connection>): Connection | undefined {
+function longestIdle(connections: ReadonlySet<Connection>): Connection | undefined {
   for (const one of connections) if (!one.isBusy) return one
   return connections.values().next().value
 }

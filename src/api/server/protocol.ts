@@ -17,8 +17,12 @@ const HANDSHAKE_LIMIT_MS = 10_000
 const CHECK_EVERY_MS = 5_000
 const HEAD_BYTES_MAX = 128 * 1024
 
-/** Speaks HTTP or HTTPS on the connections that the listening socket accepts. The two are separate, so that a reload can replace either alone. */
+/**
+ * Speaks HTTP or HTTPS on the connections that the listening socket accepts. It is separate from that socket, so that a reload can replace the
+ * certificate or the address alone.
+ */
 export interface Protocol {
+  /** Identifies the TLS settings and files in use, or is `plain`. A reload replaces the protocol if this changes. */
   readonly fingerprint: string
   take(socket: Socket): void
   /** Takes no more requests on open connections. Those under way are still answered. */

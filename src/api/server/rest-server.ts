@@ -28,6 +28,7 @@ export type StartOutcome =
   | { readonly kind: 'failed'; readonly reason: string }
 
 export interface RestServerParts {
+  /** What the server serves: a running agent, an agent that is still waiting to start, or `matriarch observe`, which offers only reading routes. */
   readonly control: AgentControl | WaitingAgent | ReadOnlySite
   readonly clock: Clock
   readonly log: Log
@@ -45,11 +46,12 @@ export class RestServer {
   #protocol: Protocol | null = null
   #listener: Server | null = null
   /** The value of `restapi.listen` that is currently bound. */
-  #bound = ''
+  #boundAddress = ''
 
   constructor(parts: RestServerParts, config: RestapiConfig) {
-    const { control, clock, log, openApiFile = installedDescription(process.argv[1]) } = parts
+    const { control, clock, log, openApiFile = installedOpenApiFile(process.argv[1]) } = parts
     const { pageFile = installedPage(process.argv[1]) } = parts
+    // Of the three kinds of `control`, only `matriarch observe` has a `reader`, and only a running agent has `status`.
     const { version } = 'reader' in control ? control.reader.status() : 'status' in control ? control.status() : control
     const transport: Transport = {
       version,
@@ -103,7 +105,7 @@ export class RestServer {
   async stop(graceMs: number): Promise<void> {
     const { clock, waiting } = this.#service
     this.#service.isStopping = true
-    const closed = closing(this.#listener)
+    const closed = closeServer(this.#listener)
     this.#protocol?.retire()
     for (const abort of waiting) abort.abort(new Error('the REST server stops'))
     const grace = clock.deadline(later(clock.now(), graceMs))
@@ -140,24 +142,24 @@ export class RestServer {
   /** Binds what is configured now, if it is not bound yet. */
   async #bind(config: RestapiConfig): Promise<StartOutcome> {
     const old = this.#listener
-    if (old?.listening && this.#bound === config.listen) return addressOf(old)
+    if (old?.listening && this.#boundAddress === config.listen) return addressOf(old)
     const options = { backlog: config.requestQueueSize, onConnection: (socket: Socket) => this.#accept(socket) }
     let outcome = await listen(config.listen, options)
-    const held = old?.listening ? addressOf(old) : null
-    const isInTheWay = held?.kind === 'listening' && held.port === parseListen(config.listen)?.port
-    if (outcome.kind === 'failed' && outcome.isTaken && old && isInTheWay) {
+    const oldAddress = old?.listening ? addressOf(old) : null
+    const isSamePort = oldAddress?.kind === 'listening' && oldAddress.port === parseListen(config.listen)?.port
+    if (outcome.kind === 'failed' && outcome.isTaken && old && isSamePort) {
       // The bind may have failed because of this server's own old socket: `*:8008` and `192.0.2.1:8008` cannot be bound at the same time.
       old.close()
       outcome = await listen(config.listen, options)
       if (outcome.kind === 'failed') {
-        const back = await listen(this.#bound, options)
-        if (back.kind === 'listening') this.#listener = back.server
+        const rebound = await listen(this.#boundAddress, options)
+        if (rebound.kind === 'listening') this.#listener = rebound.server
       }
     }
     if (outcome.kind === 'failed') return { kind: 'failed', reason: outcome.reason }
     old?.close()
     this.#listener = outcome.server
-    this.#bound = config.listen
+    this.#boundAddress = config.listen
     return { kind: 'listening', address: outcome.address, port: outcome.port }
   }
 
@@ -182,7 +184,7 @@ function readOnce(file: string | null): () => Promise<Buffer | null> {
 }
 
 /** Finds `docs/openapi.yaml` in the package of the running program, `dist/matriarch.cjs`. */
-function installedDescription(program: string | undefined): string | null {
+function installedOpenApiFile(program: string | undefined): string | null {
   return program === undefined ? null : join(dirname(program), '..', 'docs', 'openapi.yaml')
 }
 
@@ -199,7 +201,7 @@ function addressOf(server: Server): StartOutcome {
 }
 
 /** Resolves when the last connection is gone. */
-function closing(server: Server | null): Promise<void> {
+function closeServer(server: Server | null): Promise<void> {
   return new Promise((resolve) => {
     if (server) server.close(() => resolve())
     else resolve()

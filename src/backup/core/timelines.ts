@@ -56,13 +56,13 @@ export function timelineAt(facts: TimelineFacts, atMs: number): Timeline | strin
     if (switches.length === 0 && !hasBackupBy(facts, candidate, atMs)) continue
     const steps = switches.map(({ reason }, i) => {
       const begun = switches[i + 1]?.timeline ?? candidate
-      return { begun, verdict: hadBegun(facts, begun, reason, atMs) }
+      return { begun, verdict: canServeTime(facts, begun, reason, atMs) }
     })
     if (steps.some(({ verdict }) => verdict === 'no')) continue
-    const doubt = steps.find(({ verdict }) => verdict === 'unknown')?.begun
-    if (doubt === undefined) return candidate
-    const before = known.find((one) => one < doubt) ?? doubt - 1
-    return `timeline ${doubt} began with a recovery to an earlier state, and it is unknown whether the cluster ran on it at that moment. Choose: --timeline ${candidate} for the data after that recovery, or --timeline ${before} for those that it left behind`
+    const unsureTimeline = steps.find(({ verdict }) => verdict === 'unknown')?.begun
+    if (unsureTimeline === undefined) return candidate
+    const before = known.find((one) => one < unsureTimeline) ?? unsureTimeline - 1
+    return `timeline ${unsureTimeline} began with a recovery to an earlier state, and it is unknown whether the cluster ran on it at that moment. Choose: --timeline ${candidate} for the data after that recovery, or --timeline ${before} for those that it left behind`
   }
   return null
 }
@@ -73,7 +73,7 @@ export function timelineAt(facts: TimelineFacts, atMs: number): Timeline | strin
  * @param reason from the history file. For a PITR it may give the time of the first discarded commit (`forkMs`), and when the restored server went
  * into service (`sinceMs`)
  */
-function hadBegun(facts: TimelineFacts, begun: Timeline, reason: string, atMs: number): 'yes' | 'no' | 'unknown' {
+function canServeTime(facts: TimelineFacts, begun: Timeline, reason: string, atMs: number): 'yes' | 'no' | 'unknown' {
   const pitr = readPitr(reason)
   if (!pitr) return 'yes'
   const { forkMs, sinceMs } = pitr

@@ -1,5 +1,6 @@
 /**
- * Computes the recovery window, which is the set of times to which the cluster can be restored, from the contents of the repository.
+ * Computes the recovery window, which is the set of times to which the cluster can be restored, from the contents of the repository. Along each
+ * timeline history, the archived segments form unbroken "runs". A run that has all the WAL of a backup is a "span", and the spans make up the window.
  *
  * Invariant: a time is in the window only if a sound backup (see `soundBackups`) ended before it, the archive has every segment from the start of
  * that backup to a later commit, and each of those segments is of the timeline that PostgreSQL reads it from.
@@ -51,29 +52,31 @@ export interface Present {
 const SEARCHED_FOR_COMMIT = 8
 
 /** The WAL that a recovery to one timeline reads. The segment in which a timeline begins is read from that timeline. */
-class Lineage {
+class RecoveryPath {
   /** The ranges of consecutive segments that the archive has along this history, without the damaged ones. */
   readonly runs: readonly Run[]
-  readonly #bytes: number
+  readonly #segmentBytes: number
   /** The newest segment that is known to have been finished. */
-  readonly #last: number
+  readonly #lastFinished: number
   /** Each timeline of the history, oldest first, with the number of its first segment and the LSN at which it was left. */
   readonly #legs: readonly { readonly timeline: Timeline; readonly first: number; readonly endLsn: number }[]
 
   constructor(archive: WalArchive, tip: Timeline, damaged: readonly string[]) {
     const switches = switchesOf(archive, tip)
-    this.#bytes = archive.segmentBytes
+    this.#segmentBytes = archive.segmentBytes
     this.#legs = [...switches.map(({ timeline }) => timeline), tip].map((timeline, i) => ({
       timeline,
-      first: Math.floor((switches[i - 1]?.switchpoint ?? 0) / this.#bytes),
+      first: Math.floor((switches[i - 1]?.switchpoint ?? 0) / this.#segmentBytes),
       endLsn: switches[i]?.switchpoint ?? Number.POSITIVE_INFINITY,
     }))
     const present = this.#legs.flatMap(({ timeline, first, endLsn }) =>
-      (archive.runs.get(timeline) ?? []).flatMap((run) => within(run, first, Math.floor(endLsn / this.#bytes) - 1)),
+      (archive.runs.get(timeline) ?? []).flatMap((run) =>
+        within(run, first, Math.floor(endLsn / this.#segmentBytes) - 1),
+      ),
     )
-    this.#last = Math.max(present.at(-1)?.last ?? -1, (this.#legs.at(-1)?.first ?? 0) - 1)
+    this.#lastFinished = Math.max(present.at(-1)?.last ?? -1, (this.#legs.at(-1)?.first ?? 0) - 1)
     this.runs = damaged.reduce((runs, name) => {
-      const number = segmentNumber(name, this.#bytes) ?? 0
+      const number = segmentNumber(name, this.#segmentBytes) ?? 0
       if (this.name(number) !== name) return runs
       return runs.flatMap((run) => [...within(run, 0, number - 1), ...within(run, number + 1, run.last)])
     }, joined(present))
@@ -81,7 +84,7 @@ class Lineage {
 
   name(number: number): string {
     const leg = this.#legs.findLast(({ first }) => first <= number)
-    return segmentName(leg ? timelineHex(leg.timeline) : '', number, this.#bytes)
+    return segmentName(leg ? timelineHex(leg.timeline) : '', number, this.#segmentBytes)
   }
 
   firstOf(timeline: Timeline): number {
@@ -92,7 +95,7 @@ class Lineage {
   segmentsOf({ timeline, start, stopLsn }: Backup): readonly [number, number] | null {
     const leg = this.#legs.find((one) => one.timeline === timeline)
     if (!leg || !start || stopLsn === null || stopLsn > leg.endLsn) return null
-    return [Math.floor(start.lsn / this.#bytes), Math.floor((stopLsn - 1) / this.#bytes)]
+    return [Math.floor(start.lsn / this.#segmentBytes), Math.floor((stopLsn - 1) / this.#segmentBytes)]
   }
 
   /** The run of consecutive segments that has all of the backup's own WAL. */
@@ -104,7 +107,7 @@ class Lineage {
   /** Returns the first and last of the segments that are missing after a run, or `null` if the run reaches the end. */
   holeAfter(run: Run): readonly [number, number] | null {
     const next = this.runs.find(({ first }) => first > run.last)
-    return run.last >= this.#last ? null : [run.last + 1, next ? next.first - 1 : this.#last]
+    return run.last >= this.#lastFinished ? null : [run.last + 1, next ? next.first - 1 : this.#lastFinished]
   }
 
   rangeText([first, last]: readonly [number, number]): string {
@@ -117,10 +120,10 @@ function within(run: Run, first: number, last: number): readonly Run[] {
   return cut.first <= cut.last ? [cut] : []
 }
 
-/** Returns the newest timeline up to `most` of which the archive has WAL or a history file. A placeholder history file does not count. */
-function newestTimeline(archive: WalArchive, most: number | null): Timeline | null {
+/** Returns the newest timeline up to `upTo` of which the archive has WAL or a history file. A placeholder history file does not count. */
+function newestTimeline(archive: WalArchive, upTo: number | null): Timeline | null {
   const { runs, histories } = archive
-  const known = [...runs.keys(), ...histories.keys()].filter((timeline) => most === null || timeline <= most)
+  const known = [...runs.keys(), ...histories.keys()].filter((timeline) => upTo === null || timeline <= upTo)
   return known.sort((a, b) => b - a).find((one) => runs.has(one) || switchesOf(archive, one).length > 0) ?? null
 }
 
@@ -133,16 +136,16 @@ export function spansOf(archive: WalArchive, all: readonly Backup[], present: Pr
   // Each round covers the time from one PITR of the cluster to the next, along the timeline that was the newest then.
   while (tip !== null) {
     const switches = switchesOf(archive, tip)
-    const back = switches.findLastIndex(({ reason }) => readPitr(reason) !== null)
-    const began: Timeline = switches[back + 1]?.timeline ?? tip
-    const lineage = new Lineage(archive, tip, damagedSegments(all))
-    const pitr = readPitr(switches[back]?.reason ?? '')
+    const lastPitrAt = switches.findLastIndex(({ reason }) => readPitr(reason) !== null)
+    const firstTimeline: Timeline = switches[lastPitrAt + 1]?.timeline ?? tip
+    const lineage = new RecoveryPath(archive, tip, damagedSegments(all))
+    const pitr = readPitr(switches[lastPitrAt]?.reason ?? '')
     // A PITR that was made by hand does not record its time, so the end of the first backup after it is used instead.
-    const sinceMs = pitr ? (pitr.sinceMs ?? all.find(({ timeline }) => (timeline ?? 0) >= began)?.stopMs) : 0
+    const sinceMs = pitr ? (pitr.sinceMs ?? all.find(({ timeline }) => (timeline ?? 0) >= firstTimeline)?.stopMs) : 0
     if (sinceMs !== undefined)
-      spans.unshift(...spansAlong(lineage, all, { first: lineage.firstOf(began), sinceMs, ending }))
-    ending = pitr ? { end: 'restore', missing: null } : withoutHistory(began)
-    tip = newestTimeline(archive, began - 1)
+      spans.unshift(...spansAlong(lineage, all, { first: lineage.firstOf(firstTimeline), sinceMs, ending }))
+    ending = pitr ? { end: 'restore', missing: null } : withoutHistory(firstTimeline)
+    tip = newestTimeline(archive, firstTimeline - 1)
   }
   return spans
 }
@@ -158,7 +161,7 @@ export function spansTo(
 ): readonly Span[] {
   const ending: Ending =
     present !== null && present > followed ? withoutHistory(present) : { end: 'open', missing: null }
-  return spansAlong(new Lineage(archive, followed, damagedSegments(all)), all, { first: 0, sinceMs: 0, ending })
+  return spansAlong(new RecoveryPath(archive, followed, damagedSegments(all)), all, { first: 0, sinceMs: 0, ending })
 }
 
 /** The archive lacks the history file of `timeline`, so no recovery gets there from an earlier timeline. */
@@ -171,7 +174,7 @@ function withoutHistory(timeline: Timeline): Ending {
  * @param era the first segment and the first time to cover, and how the span ends that reaches the newest segment
  */
 function spansAlong(
-  lineage: Lineage,
+  lineage: RecoveryPath,
   all: readonly Backup[],
   era: { readonly first: number; readonly sinceMs: number; readonly ending: Ending },
 ): readonly Span[] {
@@ -253,7 +256,7 @@ export function replayGoal(
   member: { readonly timeline: Timeline | null; readonly replayedLsn: Lsn | null },
 ): ReplayGoal | { readonly obstacle: string } {
   const timeline = newestTimeline(archive, member.timeline)
-  const lineage = timeline === null ? null : new Lineage(archive, timeline, [])
+  const lineage = timeline === null ? null : new RecoveryPath(archive, timeline, [])
   const run = lineage?.runOf(backup)
   if (timeline === null || !lineage || !run)
     return { obstacle: `the archive has no WAL that leads from the backup ${backup.label} to the present` }

@@ -26,15 +26,23 @@ import { pgBackRestWriters } from './writer-files.ts'
  * By default, pgBackRest retries for a minute if a repository is down. The agent waits only a minute for `pgbackrest info`, and so would learn
  * nothing about the other repositories. The timeout is as short as 5 s because version 2.55 keeps retrying S3 for nine times the timeout.
  */
-const INFO_TIMEOUT = '--io-timeout=5'
+const INFO_IO_TIMEOUT = '--io-timeout=5'
 const DONE: ToolOutcome = { kind: 'done', output: '' }
 
-/** The adapter for pgBackRest 2.41 or later. pgBackRest's own file, such as `/etc/pgbackrest.conf`, says where and how it stores backups. */
+/**
+ * The adapter for pgBackRest 2.41 or later. pgBackRest's own file, such as `/etc/pgbackrest.conf`, says where and how it stores backups.
+ * @param target the number of the repository for new backups (`--repo`), or `undefined` for pgBackRest's default
+ */
 export function pgBackRest(command: readonly string[], stanza: string, target?: number): BackupTool {
   const run = (words: readonly string[], options: ToolOptions): Promise<ToolOutcome> =>
     runTool([...command, `--stanza=${stanza}`, ...words], options)
   const quiet = ['--log-level-console=off', '--log-level-stderr=warn']
-  const inArchive = ({ database, databaseId, backups }: Repository, verb: string, path: string, signal: AbortSignal) =>
+  const runInArchive = (
+    { database, databaseId, backups }: Repository,
+    verb: string,
+    path: string,
+    signal: AbortSignal,
+  ) =>
     run(
       [
         ...quiet,
@@ -51,7 +59,7 @@ export function pgBackRest(command: readonly string[], stanza: string, target?: 
     archive: pgBackRestFiles(command, stanza),
     writers: pgBackRestWriters(command, stanza),
     async list(signal, major) {
-      const outcome = await run([...quiet, INFO_TIMEOUT, '--output=json', 'info'], {
+      const outcome = await run([...quiet, INFO_IO_TIMEOUT, '--output=json', 'info'], {
         limitMs: QUESTION_LIMIT_MS,
         signal,
       })
@@ -63,24 +71,24 @@ export function pgBackRest(command: readonly string[], stanza: string, target?: 
       return { kind: 'unknown', reason: `its answer cannot be understood: ${inOneLine(outcome.output, 200)}` }
     },
     async histories(repository, _live, signal) {
-      const listed = await inArchive(repository, 'repo-ls', '', signal)
+      const listed = await runInArchive(repository, 'repo-ls', '', signal)
       if (listed.kind === 'failed') return listed.reason
       const found = new Map<Timeline, string>()
       for (const name of listed.output.match(/^[0-9A-F]{8}\.history$/gm) ?? []) {
-        const read = await inArchive(repository, 'repo-get', `/${name}`, signal)
+        const read = await runInArchive(repository, 'repo-get', `/${name}`, signal)
         if (read.kind === 'failed') return read.reason
         found.set(timelineOf(Number.parseInt(name, 16)), read.output)
       }
       return found
     },
-    async completeHistories(repository, { dataDir, timeline: live }, signal) {
+    async completeHistories(repository, { dataDir, timeline: leaderTimeline }, signal) {
       const pathOf = (name: string): string => resolve(walFolder(dataDir), name)
       const names = [...new Set(repository.backups.flatMap(({ timeline }) => timeline ?? []))]
         // The history file of a later timeline than the leader's is not archived. It would make members follow a history that the cluster has left.
-        .filter((timeline) => timeline <= live)
+        .filter((timeline) => timeline <= leaderTimeline)
         .map((timeline) => `${timelineHex(timeline)}.history`)
         .filter((name) => existsSync(pathOf(name)))
-      const listed = names.length === 0 ? DONE : await inArchive(repository, 'repo-ls', '', signal)
+      const listed = names.length === 0 ? DONE : await runInArchive(repository, 'repo-ls', '', signal)
       if (listed.kind === 'failed') return listed
       for (const name of names.filter((one) => !listed.output.includes(one))) {
         const pushed = await run([...quiet, ...PUSH_NOW, pathOf(name)], { limitMs: QUESTION_LIMIT_MS, signal })

@@ -7,8 +7,14 @@ import { BOOLEAN, type Kind, MAPPING, optional, type Setting, setting, table, wh
 import { CROSS_SITE_MODES, type CrossSiteMode, parseCrossSiteMode } from './sites.ts'
 
 /**
- * The table of dynamic settings. The agent's parser (`settings.ts`), `--validate-config`, `edit-config`, the REST API, the
- * JSON Schema and docs/configuration.md all read it: a new setting needs only a row here, and the code that uses it.
+ * The table of dynamic settings. The agent's parser (`settings.ts`), `--validate-config`, `edit-config`, the REST API, the JSON Schema and
+ * docs/configuration.md all read it: a new setting needs only a row here, and the code that uses it.
+ *
+ * A row has a `Kind`, which parses the value, a default, and the manual's text (`meaning`). It may also have:
+ * - `isOurs`: Patroni lacks the setting, so the REST API may refuse an invalid value.
+ * - `instead`: what applies in place of an invalid value, if not the default.
+ * - `inFile`: the check of `--validate-config` under `bootstrap.dcs`.
+ * - `validates`: an `empty` value such as 0 or '', or even `null`, is checked too and does not count as unset.
  */
 
 type SyncMode = 'off' | 'on' | 'quorum'

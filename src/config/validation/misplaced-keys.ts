@@ -38,18 +38,18 @@ export function misplacedKeys(document: JsonObject): Finding[] {
   return PLACES.flatMap(({ path, known, localOnly, hasMethods }) => {
     const section = path.reduce<Json | undefined>((at, key) => (isObject(at) ? at[key] : undefined), document)
     if (!isObject(section)) return []
-    const strange = Object.entries(section).filter(([key]) => !known.has(key))
-    return strange.flatMap(([key, value]): Finding[] => {
+    const unknownEntries = Object.entries(section).filter(([key]) => !known.has(key))
+    return unknownEntries.flatMap(([key, value]): Finding[] => {
       if (localOnly.has(key)) return [{ severity: 'warning', path: [...path, key], message: ONLY_LOCAL }]
       if (hasMethods && isObject(value)) return []
-      return [{ severity: 'warning', path: [...path, key], message: elsewhere(key) ?? unknownKey(key, known) }]
+      return [{ severity: 'warning', path: [...path, key], message: rightPlaceHint(key) ?? unknownKey(key, known) }]
     })
   })
 }
 
 const ONLY_LOCAL = 'has no effect here: it counts only in the file of each member'
 
-function elsewhere(key: string): string | null {
+function rightPlaceHint(key: string): string | null {
   const dynamic = KEYS.find(({ path }) => path.startsWith(`${DYNAMIC}.`) && path.endsWith(`.${key}`))
   if (dynamic) return `has no effect here: it counts as ${dynamic.path.slice(DYNAMIC.length + 1)}`
   const ofBootstrap = KEYS.some(({ path }) => path === `bootstrap.${key}`)

@@ -72,22 +72,23 @@ export async function setUpBackups(session: Session, request: SetupRequest): Pro
   const { settings } = await groupToSetUp(session, cluster)
   const present = managedFile(settings.backup)
   const folder = configDir ?? (present === null ? CONFIG_DIR : dirname(present))
-  const before = await awaitReadyCluster(session, cluster, null).catch(unchanged)
+  const before = await awaitReadyCluster(session, cluster, null).catch(rethrowAsUnchanged)
   const { members, leader } = before
-  const runStep = stepsOf(session, storage, folder, members)
-  await checkStorage(runStep, storage, members).catch(unchanged)
+  const runStep = stepRunner(session, storage, folder, members)
+  await checkStorage(runStep, storage, members).catch(rethrowAsUnchanged)
   terminal.write(`${nameList(members)} can use ${locationOf(storage)}\n`)
   for (const line of consequences(before, storage)) terminal.write(`${line}\n`)
   if (!force && !(await confirm(terminal, `Set up the backups of ${cluster}?`)))
     throw new CtlError('Nothing was changed')
   // `create` makes the stanza. `offer` hands the storage settings to each member, which uses them once the dynamic configuration has their ID.
-  const { salt } = await runStep('create', [leader]).catch(unchanged)
-  const kept = typeof salt === 'string' ? { ...storage, salt } : storage
-  await stepsOf(session, kept, folder, members)('offer', members).catch(unchanged)
+  const { salt } = await runStep('create', [leader]).catch(rethrowAsUnchanged)
+  // If these settings are installed already, the leader returns their salt, so that a repeated setup computes the same storage ID.
+  const savedStorage = typeof salt === 'string' ? { ...storage, salt } : storage
+  await stepRunner(session, savedStorage, folder, members)('offer', members).catch(rethrowAsUnchanged)
 
   const { config } = (await groupToSetUp(session, cluster)).view
   const stanza = settings.backup?.stanza ?? cluster
-  const wanted = { storageId: storageId(kept), file: configFileIn(folder, stanza), stanza, replicasFromBackup }
+  const wanted = { storageId: storageId(savedStorage), file: configFileIn(folder, stanza), stanza, replicasFromBackup }
   const document = withBackups(config?.document ?? {}, wanted)
   await storeConfig(session, { cluster, group: null }, document, config?.version ?? null)
   terminal.write('The dynamic configuration has the WAL archiving and the schedule\n')
@@ -103,7 +104,7 @@ export async function setUpBackups(session: Session, request: SetupRequest): Pro
     terminal.write('Keep the keys and any passphrase off these hosts too: no backup can be restored without them\n')
 }
 
-function unchanged(error: unknown): never {
+function rethrowAsUnchanged(error: unknown): never {
   throw error instanceof CtlError ? new CtlError(`Nothing was changed: ${error.message}`) : error
 }
 
@@ -157,9 +158,9 @@ function reasonOf(answer: MemberAnswer): string {
 }
 
 /** Asks these members to take a step, and returns the last answer. Throws a CtlError that lists every refusal. */
-type Steps = (step: string, on: readonly Target[]) => Promise<JsonObject>
+type StepRunner = (step: string, on: readonly Target[]) => Promise<JsonObject>
 
-function stepsOf(session: Session, storage: Storage, folder: string, members: readonly Target[]): Steps {
+function stepRunner(session: Session, storage: Storage, folder: string, members: readonly Target[]): StepRunner {
   const shared: Record<string, Json> = { storage, config_dir: folder, members: members.map(({ name }) => name) }
   return async (step, on) => {
     const call = { method: 'POST', endpoint, body: { ...shared, step }, limitMs: STEP_MS } as const
@@ -177,7 +178,7 @@ function stepsOf(session: Session, storage: Storage, folder: string, members: re
 }
 
 /** Each member writes a test file (`check`) and must see those of the others (`compare`), which proves that they share the storage. */
-async function checkStorage(runStep: Steps, storage: Storage, members: readonly Target[]): Promise<void> {
+async function checkStorage(runStep: StepRunner, storage: Storage, members: readonly Target[]): Promise<void> {
   const exposed = members.filter(({ member: { data } }) => {
     const url = data.apiUrl ?? ''
     return !url.startsWith('https:') && !isLoopback(hostOf(url))
@@ -203,6 +204,7 @@ function needsRestartInPlace({ members, leader }: ClusterState): boolean {
   return toRestart(members).includes(leader) && promotionCandidates(leader.group).length === 0
 }
 
+/** What the user is told before the confirmation: backups that are left behind, and the restarts for `archive_mode`. */
 function consequences(found: ClusterState, storage: Storage): readonly string[] {
   const due = toRestart(found.members)
   const former = found.leader.state['location']

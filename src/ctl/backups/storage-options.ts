@@ -1,3 +1,4 @@
+/** The options by which `matriarchctl` is told where a pgBackRest repository is, in a directory or an S3 bucket, and how to open it. */
 import { randomBytes } from 'node:crypto'
 import {
   CONFIG_DIR,

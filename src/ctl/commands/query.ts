@@ -53,7 +53,7 @@ export default defineCommand({
       // The JSON and YAML output has no place for the error message, so the message is logged.
       if (answer.kind === 'row' && !['tsv', 'pretty'].includes(options.format))
         session.log.warning(answer.fields.at(-1) ?? '')
-      return printed(answer, options.format, options.delimiter)
+      return formatAnswer(answer, options.format, options.delimiter)
     }
     await watched(session, options, render, { clears: false })
   },
@@ -73,18 +73,18 @@ function candidatesOf(snapshot: Snapshot, role: RoleFilter | null, member: strin
     : allTargets(snapshot).filter(({ name }) => name === member)
 }
 
-interface Question {
+interface QueryRequest {
   readonly role: RoleFilter | null
   readonly member: string | null
   readonly sql: string
   readonly login: Keywords
 }
 
-/** An error is printed as a row too, with a time and a text but without column names. */
+/** The result's rows, or a failure. A failure is printed as a single `row` with a time and a message, and without column names. */
 type Answer = SqlRows | { readonly kind: 'row'; readonly fields: readonly string[] }
 
 /** Runs the SQL on the first candidate that is reachable and has the requested role. */
-async function ask(session: Session, candidates: readonly Target[], question: Question): Promise<Answer> {
+async function ask(session: Session, candidates: readonly Target[], question: QueryRequest): Promise<Answer> {
   const row = (message: string): Answer => ({ kind: 'row', fields: [printSeconds(session.clock.wallMs()), message] })
   let failure: string | null = null
   for (const candidate of candidates) {
@@ -97,7 +97,7 @@ async function ask(session: Session, candidates: readonly Target[], question: Qu
       continue
     }
     try {
-      if (!(await isWanted(connected.session, question.role))) continue
+      if (!(await hasRole(connected.session, question.role))) continue
       const answer = await connected.session.run(question.sql)
       // The row has only the SQLSTATE, so the server's message is logged for the user.
       if (answer.kind === 'failed' && answer.sqlState !== null) session.log.warning(answer.message)
@@ -106,11 +106,11 @@ async function ask(session: Session, candidates: readonly Target[], question: Qu
       connected.session.close()
     }
   }
-  return row(failure ?? nobody(question))
+  return row(failure ?? noConnectionText(question))
 }
 
 /** Asks the server whether it is a primary or a standby, because the DCS may be out of date. */
-async function isWanted(sql: SqlSession, role: RoleFilter | null): Promise<boolean> {
+async function hasRole(sql: SqlSession, role: RoleFilter | null): Promise<boolean> {
   if (role === null || role === 'leader' || role === 'any') return true
   const answer = await sql.run('SELECT pg_catalog.pg_is_in_recovery()')
   return answer.kind === 'rows' && answer.rows[0]?.[0] === (role === 'primary' ? 'f' : 't')
@@ -124,12 +124,12 @@ function errorText(sqlState: string | null, message: string): string {
   return `ERROR, SQLSTATE: ${sqlState ?? message.replaceAll('\n', ' ')}`
 }
 
-function nobody({ role, member }: Question): string {
+function noConnectionText({ role, member }: QueryRequest): string {
   if (member !== null) return `No connection to member ${member} is available`
   return role === null ? 'No connection is available' : `No connection to role '${role}' is available`
 }
 
-async function printed(answer: Answer, format: string, delimiter: string): Promise<string> {
+async function formatAnswer(answer: Answer, format: string, delimiter: string): Promise<string> {
   switch (format) {
     case 'pretty':
       return answer.kind === 'row'

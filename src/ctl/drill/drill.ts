@@ -26,7 +26,7 @@ import { StoreWatch } from './watch.ts'
 import { Writers } from './writers.ts'
 
 /** The time between two commits of one client, which is also the precision of an outage. */
-const EVERY_MS = 20
+const COMMIT_EVERY_MS = 20
 /** The pause before a client connects again. It is needed because a server that is starting logs each login that it refuses. */
 const RETRY_MS = 100
 const POLL_MS = 200
@@ -43,7 +43,10 @@ export interface DrillPlan {
   readonly place: Place
   readonly group: Group
   readonly primary: string
-  /** Who causes the fault. A switchover is `manual` too if the drill has no right to request it. */
+  /**
+   * Who causes the fault: the drill by a `switchover`, the user's `command`, or the user by hand (`manual`). A switchover is `manual` too if the
+   * drill has no right to request it.
+   */
   readonly fault: Circumstances['fault']
   /** The candidate of a switchover, or `null` if the cluster chooses. */
   readonly candidate: string | null
@@ -72,7 +75,7 @@ export class Drill {
   readonly #failedSteps: string[] = []
   /** The members that have to work again before the cluster counts as healed. */
   #expected: readonly string[]
-  #causedAt: number | null = null
+  #faultAt: number | null = null
 
   constructor(session: Session, plan: DrillPlan, interrupted: AbortSignal) {
     const { clock, sql } = session
@@ -86,7 +89,7 @@ export class Drill {
       clock,
       table: plan.table,
       now: () => this.#now(),
-      everyMs: EVERY_MS,
+      everyMs: COMMIT_EVERY_MS,
       retryMs: RETRY_MS,
     })
     this.#watch = new StoreWatch(session, plan.place, plan.group.view, (event) => this.#recordEvent(event))
@@ -128,7 +131,7 @@ export class Drill {
     const over = new AbortController()
     const following = this.#watch.follow(over.signal, writeTo)
     try {
-      const notReady = await this.#getReady()
+      const notReady = await this.#awaitClientsReady()
       const readyAt = this.#now()
       const hasHealed = await withBudget(clock, options.timeoutMs, this.#interrupted, ({ signal }) =>
         this.#runFault(signal),
@@ -140,7 +143,7 @@ export class Drill {
       const endedAt = await this.#writers.stop()
       const local = config.scope === this.#plan.place.cluster ? (config.member?.name ?? null) : null
       const { attempts } = this.#writers
-      const recording = { attempts, readyAt, causedAt: this.#causedAt, endedAt, expected: this.#expected, local }
+      const recording = { attempts, readyAt, causedAt: this.#faultAt, endedAt, expected: this.#expected, local }
       return {
         recording,
         notReady,
@@ -160,13 +163,15 @@ export class Drill {
    * tagged `nofailover`. Such a member then need not work at the end either.
    * @returns what does not work
    */
-  async #getReady(): Promise<readonly string[]> {
+  async #awaitClientsReady(): Promise<readonly string[]> {
     const { group, options, logins } = this.#plan
     await withBudget(this.#session.clock, READY_MS, this.#interrupted, ({ signal }) =>
-      this.#until('Starting', signal, () => this.#isHealthy(), STEADY_MS),
+      this.#waitUntil('Starting', signal, () => this.#isHealthy(), STEADY_MS),
     )
     if (this.#interrupted.aborted) throw new Aborted()
-    const failing = [...this.#expected, ...(logins.application ? [null] : [])].filter((one) => !this.#sourceAt(one))
+    const failing = [...this.#expected, ...(logins.application ? [null] : [])].filter(
+      (one) => !this.#primarySeenBy(one),
+    )
     this.#expected = this.#expected.filter((name) => !failing.includes(name))
     const reasons = failing.flatMap((target) => {
       const last = this.#writers.latest.get(target)
@@ -192,22 +197,22 @@ export class Drill {
     else if (fault !== null) await this.#faultAndRepair(fault, isDisturbed, signal)
     else {
       this.#recordEvent('The clients are writing. Cause the fault now, and repair it after the failover.')
-      if (await this.#until('Waiting for your fault', signal, isDisturbed))
+      if (await this.#waitUntil('Waiting for your fault', signal, isDisturbed))
         this.#recordEvent('The clients have noticed a fault.')
     }
-    return this.#until('Waiting for the cluster to heal', signal, () => this.#isHealthy(), STEADY_MS)
+    return this.#waitUntil('Waiting for the cluster to heal', signal, () => this.#isHealthy(), STEADY_MS)
   }
 
   /** Returns a function that says whether a client has noticed a fault since this call. */
   #faultDetector(): () => boolean {
     const { attempts } = this.#writers
-    const source = this.#sourceAt(this.#plan.primary)
+    const source = this.#primarySeenBy(this.#plan.primary)
     let read = attempts.length
     let isSeen = false
     return () => {
-      const isSign = (one: Attempt): boolean =>
+      const showsFault = (one: Attempt): boolean =>
         isTrouble(one, this.#expected) || (one.kind === 'acknowledged' && one.server !== source)
-      isSeen ||= attempts.slice(read).some(isSign)
+      isSeen ||= attempts.slice(read).some(showsFault)
       read = attempts.length
       return isSeen
     }
@@ -218,14 +223,18 @@ export class Drill {
     const { place, primary } = this.#plan
     const command = commandLine`matriarchctl switchover ${place.cluster} --force`
     this.#recordEvent(`The clients are writing. Make the switchover now, on a member: ${command}`)
-    await this.#until('Waiting for your switchover', signal, () => (lockOwner(this.#watch.view) ?? primary) !== primary)
+    await this.#waitUntil(
+      'Waiting for your switchover',
+      signal,
+      () => (lockOwner(this.#watch.view) ?? primary) !== primary,
+    )
   }
 
   async #switchOver(signal: AbortSignal): Promise<void> {
     const { group, primary, candidate } = this.#plan
     const url = memberNamed(group.view, primary)?.data.apiUrl ?? ''
     const limitMs = 2 * Math.max(10_000, group.settings.loopWaitMs) + 10_000
-    this.#causedAt = this.#now()
+    this.#faultAt = this.#now()
     this.#recordEvent(`The drill asks ${primary} for a switchover.`)
     const call = callAt(this.#session, url, {
       method: 'POST',
@@ -237,9 +246,9 @@ export class Drill {
     if (answer === null) return
     const words = answer.kind === 'answered' ? answerText(answer.body) : answer.reason
     // The answer says nothing about a switchover that outlasts the request, so the drill then goes by the leader lock.
-    const isOpen = answer.kind !== 'answered' || isStatusUnknown(words)
+    const isOutcomeUnknown = answer.kind !== 'answered' || isStatusUnknown(words)
     if (isAnswer(answer, 200)) this.#recordEvent(`${primary} answers: ${words}`)
-    else if (isOpen && (await this.#seesSwitchover(signal)))
+    else if (isOutcomeUnknown && (await this.#seesSwitchover(signal)))
       this.#recordEvent('The switchover has ended after its request.')
     else this.#reportFailedStep(`The switchover was not confirmed: ${words}`)
   }
@@ -248,7 +257,7 @@ export class Drill {
     const { primary } = this.#plan
     const hasMoved = (): boolean => (lockOwner(this.#watch.view) ?? primary) !== primary
     const isDropped = (): boolean => lockOwner(this.#watch.view) === primary && !pending(this.#watch.view.failover)
-    await this.#until('Waiting for the switchover', signal, () => hasMoved() || isDropped())
+    await this.#waitUntil('Waiting for the switchover', signal, () => hasMoved() || isDropped())
     return hasMoved()
   }
 
@@ -258,28 +267,28 @@ export class Drill {
     const { options, group, primary } = this.#plan
     if (signal.aborted) return
     const stop = new AbortController()
-    let since: number | null = null
+    let faultSince: number | null = null
     let succeeded: boolean | null = null
-    this.#causedAt = this.#now()
-    const running = this.#command('fault', fault, stop.signal).then((result) => {
+    this.#faultAt = this.#now()
+    const running = this.#runUserCommand('fault', fault, stop.signal).then((result) => {
       succeeded = result
-      since = this.#now()
+      faultSince = this.#now()
     })
-    const isDue = (): boolean => {
-      if (isDisturbed()) since ??= this.#now()
+    const isRepairDue = (): boolean => {
+      if (isDisturbed()) faultSince ??= this.#now()
       if (succeeded === false || (options.repair === null && isDisturbed())) return true
       const lastsMs = options.repairAfterMs ?? group.settings.ttlMs + BEYOND_TTL_MS
-      return since !== null && this.#now() >= since + lastsMs
+      return faultSince !== null && this.#now() >= faultSince + lastsMs
     }
     const hasFailedOver = (): boolean => {
       const leader = lockOwner(this.#watch.view)
-      return options.repairAfterMs === null && leader !== null && leader !== primary && this.#commitsAt(leader)
+      return options.repairAfterMs === null && leader !== null && leader !== primary && this.#takesCommits(leader)
     }
     try {
-      await this.#until('The fault lasts', signal, () => isDue() || hasFailedOver())
+      await this.#waitUntil('The fault lasts', signal, () => isRepairDue() || hasFailedOver())
       // Without a repair command, `GRACE_MS` does not apply, because the fault command may still be running in order to undo the fault itself.
       await withBudget(clock, options.repair === null ? null : GRACE_MS, signal, (budget) =>
-        this.#until('Waiting for the fault command', budget.signal, () => succeeded !== null),
+        this.#waitUntil('Waiting for the fault command', budget.signal, () => succeeded !== null),
       )
     } finally {
       stop.abort()
@@ -288,7 +297,7 @@ export class Drill {
       // Neither Ctrl-C nor --timeout may cut the repair short.
       if (repair !== null)
         await withBudget(clock, REPAIR_MS, new AbortController().signal, (budget) =>
-          this.#command('repair', repair, budget.signal),
+          this.#runUserCommand('repair', repair, budget.signal),
         )
     }
   }
@@ -297,7 +306,7 @@ export class Drill {
    * Runs the user's fault or repair command. The report has neither the command line nor its output, because both may hold secrets.
    * @returns false if the command failed
    */
-  async #command(what: 'fault' | 'repair', line: string, signal: AbortSignal): Promise<boolean> {
+  async #runUserCommand(what: 'fault' | 'repair', line: string, signal: AbortSignal): Promise<boolean> {
     const { group, primary, logins } = this.#plan
     const host = serversOf(group, logins.member).get(primary)?.['host'] ?? ''
     const running = this.#session.tools.runCommand(line, { DRILL_PRIMARY: primary, DRILL_PRIMARY_HOST: host }, signal)
@@ -322,25 +331,27 @@ export class Drill {
     const { view, failure } = this.#watch
     const { group, logins } = this.#plan
     const leader = lockOwner(view)
-    if (leader === null || failure !== null || !this.#commitsAt(leader)) return false
+    if (leader === null || failure !== null || !this.#takesCommits(leader)) return false
     const isSynchronous = ({ sync }: ClusterView): boolean => sync.voters.length > 0
     if (isSynchronous(group.view) && !(isSynchronous(view) && view.sync.leader === leader)) return false
-    const source = this.#sourceAt(leader)
-    return [...this.#expected, ...(logins.application ? [null] : [])].every((one) => this.#sourceAt(one) === source)
+    const source = this.#primarySeenBy(leader)
+    return [...this.#expected, ...(logins.application ? [null] : [])].every(
+      (one) => this.#primarySeenBy(one) === source,
+    )
   }
 
-  #commitsAt(member: string): boolean {
-    return this.#writers.latest.get(member)?.kind === 'acknowledged' && this.#sourceAt(member) !== null
+  #takesCommits(member: string): boolean {
+    return this.#writers.latest.get(member)?.kind === 'acknowledged' && this.#primarySeenBy(member) !== null
   }
 
   /** The primary whose recent commits this client saw in its last attempt, or `null`. The target `null` is the application's address. */
-  #sourceAt(target: string | null): string | null {
+  #primarySeenBy(target: string | null): string | null {
     const last = this.#writers.latest.get(target)
     return last && this.#now() - last.at < STEADY_MS ? sourceOf(last) : null
   }
 
   /** Shows progress until the condition has held for `forMs`. @returns false if the signal has aborted first */
-  async #until(what: string, signal: AbortSignal, holds: () => boolean, forMs = 0): Promise<boolean> {
+  async #waitUntil(what: string, signal: AbortSignal, holds: () => boolean, forMs = 0): Promise<boolean> {
     let since: number | null = null
     const held = await pollUntil(this.#session.clock, { everyMs: POLL_MS, signal }, () => {
       const { latest, acknowledged } = this.#writers

@@ -1,4 +1,5 @@
-// The last two steps of a drill. Both also run after Ctrl-C, so only their deadlines end them.
+// The last two steps of `matriarchctl drill`: it reads which of the test clients' rows have survived, and drops their table. Both also run after
+// Ctrl-C, so only their deadlines end them.
 import { lockOwner } from '../../cluster/keys/view.ts'
 import { type Clock, pollUntil } from '../../ports/clock.ts'
 import type { Keywords } from '../sql/client.ts'

@@ -1,4 +1,5 @@
-// The wording of a drill's report, which the terminal output and the HTML page share.
+// `matriarchctl drill` runs test clients during a switchover or a fault, and measures the outage and the lost commits. This file has the wording of
+// its report, which the terminal output and the HTML page share.
 import { wrap } from '../status/wrap.ts'
 import type { Outage, Span } from './checker.ts'
 import { type Report, seconds } from './report.ts'
@@ -9,10 +10,12 @@ const SHOWN_ERRORS = 12
 const UNEXPLAINED_MS = 500
 const FAULTS = { switchover: 'a switchover', command: 'the fault command', manual: 'caused by the user' } as const
 
+/** Names the target of a test client. `null` is the client that uses the application's address (`--via`) and not a member's. */
 export function nameOf(member: string | null): string {
   return member ?? 'application'
 }
 
+/** A drill without any limit could not have failed on one, so it is called "completed" and not "passed". */
 function resultWord({ result, limits }: Report): string {
   return result === 'passed' && Object.values(limits).every((limit) => limit === null) ? 'completed' : result
 }
@@ -49,7 +52,7 @@ export function during({ fromMs, toMs }: Span): string {
 /** The findings, each with its label. */
 export function figures(report: Report): readonly (readonly [string, string])[] {
   const { applicationOutage, unknown, warned, twoWriters, forecast, outages } = report
-  const doubtful = ({ count, present }: Report['unknown'], what: string): string | false =>
+  const uncertainCommits = ({ count, present }: Report['unknown'], what: string): string | false =>
     count > 0 &&
     `${count} ${what}${present === null ? '' : `; the primary has ${present} of them`}. They do not count as lost.`
   const others = outages.filter(({ fromMs }) => fromMs !== report.outage.fromMs)
@@ -63,8 +66,8 @@ export function figures(report: Report): readonly (readonly [string, string])[] 
         `This host heard no other member ${report.cutOff.map(during).join(' and ')}. Other clients may have had a shorter outage, or a second writer.`,
     ],
     ['Lost commits', lossWords(report)],
-    ['Unknown outcome', doubtful(unknown, 'got no answer')],
-    ['With a warning', doubtful(warned, 'got a warning, as after a cancelled wait for a standby')],
+    ['Unknown outcome', uncertainCommits(unknown, 'got no answer')],
+    ['With a warning', uncertainCommits(warned, 'got a warning, as after a cancelled wait for a standby')],
     [
       'Two writers',
       twoWriters.map((one) => `YES: ${one.members.map(nameOf).join(' and ')}, ${during(one)}`).join('; ') ||
@@ -85,7 +88,7 @@ export function figures(report: Report): readonly (readonly [string, string])[] 
   return rows.flatMap(([label, text]) => (text ? [[label, text] as const] : []))
 }
 
-/** Sets what the journals have measured beside the forecast. Time that they do not cover is called unexplained, and gets no guess. */
+/** Describes the change of leader with the phases that the agents' journals have measured. Any further outage is reported as unexplained. */
 function takeoverWords({ takeover, forecast, primaries, outage, fault }: Report): string {
   const isPlanned = takeover?.wasRequested ?? fault === 'switchover'
   const caveat = forecast?.text && isPlanned ? ['The forecast is for a lost host, and does not apply here.'] : []

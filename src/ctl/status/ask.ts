@@ -26,8 +26,9 @@ export interface Asked {
 }
 
 /**
- * Asks the agents for the state of the cluster: the agent of the configuration file at once, and the others as soon as
- * their addresses are known. The report of the agent that reaches the most members wins.
+ * Asks the agents for the state of the cluster, for `matriarchctl status`. No single agent can be trusted to see everything, because it may be cut
+ * off. So the agent of the configuration file is asked at once, and the others as soon as the DCS or a report gives their addresses. The report of
+ * the agent that reaches the most members wins.
  */
 export async function askAgents(session: Session, cluster: string, group: number | null): Promise<Asked> {
   const reports: ClusterState[] = []

@@ -13,6 +13,7 @@ export function leastTtlMs(text: string): number | null {
   return least === undefined ? null : durationMs(least)
 }
 
+/** Whether the request is settled by this answer, or may be retried on another server. */
 export function meaningOf(answer: Parameters<typeof usualMeaning>[0] & { readonly body: string }): Meaning {
   return isAboutRequest(answer.body) ? 'settled' : usualMeaning(answer)
 }

@@ -28,6 +28,7 @@ export function readVoters(members: Json | undefined, listedBy: string): readonl
   if (!Array.isArray(members) || members.length === 0 || members.length > VOTERS_MAX) return null
   const listed = members.filter(isObject).filter((member) => !member['isLearner'])
   const all = listed.flatMap((member) => clientUrls(member['clientURLs']))
+  // A URL must belong to one server alone, and must use TLS if the list came over TLS.
   const isUsable = (url: string): boolean =>
     all.indexOf(url) === all.lastIndexOf(url) && (url.startsWith('https:') || !listedBy.startsWith('https:'))
   const voters = listed.flatMap((member) => {
@@ -48,7 +49,7 @@ interface Deps {
 
 /** Asks each voter for `/version`, which needs no login and no Raft round, and which etcd does not log, unlike a failing `/health`. */
 export function etcdVoters({ http, clock, endpoints, list }: Deps): Voters {
-  async function answers(url: string, budget: Budget): Promise<void> {
+  async function requireAnswer(url: string, budget: Budget): Promise<void> {
     for (;;) {
       const answer = await http.request({ method: 'GET', url: `${url}/version` }, budget)
       if (answer.kind === 'response' && answer.status < 500) return
@@ -58,7 +59,7 @@ export function etcdVoters({ http, clock, endpoints, list }: Deps): Voters {
 
   async function ask({ urls, peerUrls }: ListedVoter, budget: Budget): Promise<Voter> {
     const all = [...urls, ...peerUrls]
-    const isUp = await Promise.any(urls.map((url) => answers(url, budget))).then(
+    const isUp = await Promise.any(urls.map((url) => requireAnswer(url, budget))).then(
       () => true,
       () => false,
     )

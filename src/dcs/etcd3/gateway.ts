@@ -11,8 +11,8 @@ import { isDue, type Topology } from './topology.ts'
 import type { Header } from './wire.ts'
 
 /**
- * The outcome of a call. `doubtful`: an attempt that got no clear answer may have been carried out, or may still be, before or after the attempt
- * that is reported here.
+ * The outcome of a call. `doubtful` means that some attempt got no clear answer. That attempt may have been carried out, or may still be, before or
+ * after the attempt that is reported here.
  */
 export type CallOutcome =
   | {
@@ -44,7 +44,7 @@ interface Deps {
   readonly failedHard: () => void
 }
 
-const REPEAT_COMPLAINT_MS = 10_000
+const REPEAT_WARNING_MS = 10_000
 
 /**
  * Sends a request to the etcd cluster, and retries it until its deadline (the budget). It goes to the next server when one fails, and repeats the
@@ -52,7 +52,7 @@ const REPEAT_COMPLAINT_MS = 10_000
  */
 export class Gateway {
   readonly #deps: Deps
-  readonly #complaints = new Map<string, { readonly text: string; readonly at: Instant }>()
+  readonly #lastWarnings = new Map<string, { readonly text: string; readonly at: Instant }>()
 
   constructor(deps: Deps) {
     this.#deps = deps
@@ -61,59 +61,59 @@ export class Gateway {
   async call(path: string, body: JsonObject, budget: Budget, effort: Effort): Promise<CallOutcome> {
     this.#refreshWhenDue()
     const { clock, random } = this.#deps
-    const progress: Progress = { doubtful: false, wasSilent: false, reason: null, loginsTried: new Set() }
+    const call: CallState = { doubtful: false, wasSilent: false, reason: null, loginsTried: new Set() }
     const pauses = new Pauses(random)
     for (;;) {
-      const outcome = await this.#pass(path, body, budget, progress)
+      const outcome = await this.#tryEachEndpoint(path, body, budget, call)
       if (outcome) return outcome
-      if (!isCancelled(clock, budget)) this.#dropTokenAfterSilence(progress)
+      if (!isCancelled(clock, budget)) this.#dropTokenAfterSilence(call)
       const pauseMs = pauses.next()
       if (effort === 'once' || timeLeftMs(clock, budget) <= pauseMs) break
       this.#rediscover(budget)
       await clock.sleep(pauseMs, budget.signal)
     }
     if (!isCancelled(clock, budget)) this.#deps.failedHard()
-    return { kind: 'unreachable', reason: progress.reason ?? 'no time left', doubtful: progress.doubtful }
+    return { kind: 'unreachable', reason: call.reason ?? 'no time left', doubtful: call.doubtful }
   }
 
   /**
    * Drops the authentication token if a server has taken a request and not answered it. A token contains the Raft index at which it was issued. A
    * rebuilt or restored etcd has a lower index, and does not refuse the old token: it waits until it reaches that index, so the request hangs.
    */
-  #dropTokenAfterSilence(progress: Progress): void {
-    if (!progress.wasSilent) return
+  #dropTokenAfterSilence(call: CallState): void {
+    if (!call.wasSilent) return
     this.#deps.connection.token = null
-    progress.wasSilent = false
-    progress.loginsTried.clear()
+    call.wasSilent = false
+    call.loginsTried.clear()
   }
 
   /** Tries each endpoint once. @returns `null` if none gave an answer that settles the call */
-  async #pass(path: string, body: JsonObject, budget: Budget, progress: Progress): Promise<CallOutcome | null> {
+  async #tryEachEndpoint(path: string, body: JsonObject, budget: Budget, call: CallState): Promise<CallOutcome | null> {
     const { topology, clock, log, connection } = this.#deps
     const endpoints = topology.endpoints
-    const division = this.#divide(budget, endpoints.length)
-    if (!division) return null
-    let behind = 0
-    for (const [i, endpoint] of endpoints.slice(0, division.endpoints).entries()) {
+    const timeShares = this.#divideTime(budget, endpoints.length)
+    if (!timeShares) return null
+    let outdatedServers = 0
+    for (const [i, endpoint] of endpoints.slice(0, timeShares.endpoints).entries()) {
       if (timeLeftMs(clock, budget) <= 0) return null
       if (i > 0) log.info(`Retrying on ${endpoint}`)
-      const attempt = await this.#try(endpoint, path, body, budget, division, progress)
-      const { doubtful } = progress
+      const attempt = await this.#tryEndpoint(endpoint, path, body, budget, timeShares, call)
+      const { doubtful } = call
       if (attempt.kind === 'answer') {
         if (endpoint !== topology.current) this.#moveTo(endpoint)
         return { ...attempt, doubtful }
       }
       if (attempt.kind === 'lost') {
-        progress.doubtful ||= attempt.sent
-        progress.wasSilent ||= attempt.sent
+        call.doubtful ||= attempt.sent
+        call.wasSilent ||= attempt.sent
         const cancelled = isCancelled(clock, budget)
-        if (progress.reason === null || !cancelled) progress.reason = `${endpoint}: ${attempt.reason}`
+        if (call.reason === null || !cancelled) call.reason = `${endpoint}: ${attempt.reason}`
         if (cancelled) return null
         this.#logFailure(endpoint, attempt.reason)
-        if (attempt.behind) behind += 1
+        if (attempt.behind) outdatedServers += 1
         continue
       }
-      progress.reason = `${endpoint}: ${attempt.error.message}`
+      call.reason = `${endpoint}: ${attempt.error.message}`
       if (!isLeaseNotFound(attempt.error)) this.#logFailure(endpoint, attempt.error.message)
       switch (meaning(attempt.error)) {
         case 'no':
@@ -122,16 +122,17 @@ export class Gateway {
         case 'unclear':
         case 'elsewhere':
           // After an error such as "no leader" or "request timed out", the proposal may have been accepted all the same.
-          progress.doubtful = true
+          call.doubtful = true
           break
         case 'later':
-          progress.doubtful = true
+          call.doubtful = true
           return null
       }
     }
-    if (behind === endpoints.length) connection.forgetTerm()
+    // If every server has a lower Raft term than the known one, etcd was restored or replaced.
+    if (outdatedServers === endpoints.length) connection.forgetTerm()
     // The next pass over the endpoints begins with one for which this pass had no time.
-    const untried = endpoints[division.endpoints]
+    const untried = endpoints[timeShares.endpoints]
     if (untried !== undefined) topology.use(untried)
     return null
   }
@@ -141,12 +142,12 @@ export class Gateway {
     const { clock, log } = this.#deps
     const text = `Request to server ${endpoint} failed: ${reason}`
     const now = clock.now()
-    const before = this.#complaints.get(endpoint)
-    if (before?.text === text && elapsedMs(before.at, now) < REPEAT_COMPLAINT_MS) {
+    const before = this.#lastWarnings.get(endpoint)
+    if (before?.text === text && elapsedMs(before.at, now) < REPEAT_WARNING_MS) {
       log.debug(text)
       return
     }
-    this.#complaints.set(endpoint, { text, at: now })
+    this.#lastWarnings.set(endpoint, { text, at: now })
     log.warning(text)
   }
 
@@ -154,35 +155,36 @@ export class Gateway {
    * Makes one attempt. It is repeated on another connection while kept-alive ones turn out to be dead, and with a new token if the old one
    * was refused.
    */
-  async #try(
+  async #tryEndpoint(
     endpoint: string,
     path: string,
     body: JsonObject,
     budget: Budget,
-    division: Division,
-    progress: Progress,
+    timeShares: Division,
+    call: CallState,
   ): Promise<Attempt> {
     const { connection, clock, session, log } = this.#deps
-    const limits = { ...atMost(clock, budget, division.perTryMs), connectMs: division.connectMs }
+    const limits = { ...atMost(clock, budget, timeShares.perTryMs), connectMs: timeShares.connectMs }
     let attempt = await connection.call(endpoint, path, body, limits)
+    // `stale`: the server had already closed this kept-alive connection.
     while (attempt.kind === 'lost' && attempt.stale) {
-      progress.doubtful = true
+      call.doubtful = true
       attempt = await connection.call(endpoint, path, body, limits)
     }
     if (attempt.kind !== 'error' || !needsToken(attempt.error)) return attempt
     // A call logs in again only once for each error text, because more logins do not cure a real lack of permission.
-    if (progress.loginsTried.has(attempt.error.message)) return attempt
-    progress.loginsTried.add(attempt.error.message)
+    if (call.loginsTried.has(attempt.error.message)) return attempt
+    call.loginsTried.add(attempt.error.message)
     const login = await session.login(budget, [endpoint])
     if (login.kind === 'unreachable')
       return { kind: 'lost', reason: login.reason, sent: false, stale: false, behind: login.behind }
     if (login.kind === 'wrong') log.error(login.text)
     if (login.kind !== 'ready') return attempt
-    return this.#try(endpoint, path, body, budget, division, progress)
+    return this.#tryEndpoint(endpoint, path, body, budget, timeShares, call)
   }
 
   /** Splits the remaining time among the endpoints, so that a silent one cannot use it all. `null`: there is no endpoint, or no time. */
-  #divide(budget: Budget, endpoints: number): Division | null {
+  #divideTime(budget: Budget, endpoints: number): Division | null {
     const { clock, timing } = this.#deps
     return endpoints === 0 ? null : divide(timeLeftMs(clock, budget), endpoints, leastTryMs(timing().retryTimeoutMs))
   }
@@ -211,7 +213,7 @@ export class Gateway {
 }
 
 /** What the attempts of one call have in common. */
-interface Progress {
+interface CallState {
   doubtful: boolean
   /** A server took a request and gave no usable answer. */
   wasSilent: boolean

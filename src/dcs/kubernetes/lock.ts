@@ -2,7 +2,10 @@ import { parseInteger } from '../../cluster/text/values.ts'
 import { isNewer } from '../tree/revision.ts'
 import type { AnnotationChanges, Annotations, KubeObject } from './objects.ts'
 
-/** The lock as annotations of the leader object, without I/O. Kubernetes does not expire it, so each agent judges that by its own clock. */
+/**
+ * The leader lock on Kubernetes, as annotations of the leader object (an Endpoints or a ConfigMap). This file does no I/O. Kubernetes does not expire
+ * the lock, so each agent judges that by its own clock.
+ */
 
 /** The identity of a member. A StatefulSet reuses the names of its pods, so the pod's `uid` is part of it. */
 export interface Holder {

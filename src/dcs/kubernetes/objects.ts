@@ -4,7 +4,10 @@ import { KEYS } from '../../cluster/keys/view.ts'
 import { isObject, type Json, type JsonObject, parseJson, printJson } from '../../cluster/text/json.ts'
 import { parseInteger } from '../../cluster/text/values.ts'
 
-/** Maps the keys to objects and their annotations (spec dcs.md 3.7), without I/O. Annotations can hold only text. */
+/**
+ * The Kubernetes DCS keeps a cluster's keys in the annotations of four objects (Endpoints or ConfigMaps) and of the pods (spec dcs.md 3.7). This file
+ * converts between the keys and those annotations, without I/O. Annotations can hold only text.
+ */
 
 export type Annotations = Readonly<Record<string, string>>
 /** `null`: the annotation is removed. */

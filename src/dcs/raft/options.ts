@@ -42,7 +42,8 @@ export function parseRaftOptions(section: JsonObject): RaftOptionsOutcome {
   if (problems.length > 0) return { kind: 'problems', problems }
   const bind = splitHostPort(bindAddress ?? selfAddress ?? '', 0)
   const password = isTruthy(section['password']) ? textForm(section['password']) : null
-  // Without a password or TLS, any client that reaches the port can take part, so the member binds only the address that it needs.
+  // `bind_addr` decides. Without it, a member listens on all addresses only if it has a password or TLS, because otherwise any client that reaches
+  // the port could take part.
   const isEverywhere = ['', '*'].includes(bind.host) || (bindAddress === null && (password ?? tls) !== null)
   const options: RaftOptions = {
     selfAddress,

@@ -19,8 +19,8 @@ export interface Tree {
   /** The adapter itself can tell two agents with the same member name apart, so the check in `name-claim.ts` is not needed. */
   readonly separatesNamesakes?: boolean
   /**
-   * The keys as far as they are known without a request, including this agent's own writes; `null`: nothing certain is known. It is the
-   * same object as long as nothing changes. A missing copy only causes more requests to the DCS.
+   * The cached keys: those that are known without a request, including this agent's own writes; `null`: nothing certain is known. It is the same
+   * object as long as nothing changes. A missing copy only causes more requests to the DCS.
    */
   readonly copy: Keys | null
   /** The ID of this agent's session, as in `StoredValue.session` of the keys that are bound to it; `null`: there is none yet, or this is a client. */

@@ -12,13 +12,13 @@ import type { Lease } from '../../ports/dcs.ts'
 export class Lifetime {
   /** The timeout that the server has granted, which may be less than was requested. */
   readonly timeoutMs: number
-  readonly #helloSentAt: Instant
-  /** The answered requests of the last `timeoutMs`, with the oldest first. */
+  readonly #handshakeSentAt: Instant
+  /** The answered requests of the last `timeoutMs`, oldest first. From `knownAt` on, the ZooKeeper leader is sure to know of the request. */
   #requests: { readonly sentAt: Instant; readonly knownAt: Instant }[] = []
 
-  constructor(timeoutMs: number, helloSentAt: Instant) {
+  constructor(timeoutMs: number, handshakeSentAt: Instant) {
     this.timeoutMs = timeoutMs
-    this.#helloSentAt = helloSentAt
+    this.#handshakeSentAt = handshakeSentAt
   }
 
   /**
@@ -39,7 +39,7 @@ export class Lifetime {
 
   /** The lease after a request that was sent at `sentAt`, and that a quorum has carried out in this session. */
   lease(sentAt: Instant): Lease {
-    const known = this.#requests.findLast(({ knownAt }) => knownAt <= sentAt)?.sentAt ?? this.#helloSentAt
+    const known = this.#requests.findLast(({ knownAt }) => knownAt <= sentAt)?.sentAt ?? this.#handshakeSentAt
     return { sentAt, lastsMs: Math.max(0, this.timeoutMs - elapsedMs(known, sentAt)), termMs: this.timeoutMs }
   }
 }

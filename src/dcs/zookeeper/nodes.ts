@@ -65,7 +65,7 @@ export class Unread extends Error {
   }
 }
 
-/** Reads nodes of one cluster by one connection. */
+/** Reads the znodes of one cluster over one connection. */
 export class NodeReader {
   readonly #session: Session
   readonly #connection: Connection
@@ -85,7 +85,7 @@ export class NodeReader {
     void this.#ask(REQUEST.sync, pathOnly(this.#base), () => undefined)
   }
 
-  /** @throws {Unread} */
+  /** Reads these keys, and leaves out those that are missing. @throws {Unread} */
   async some(keys: Iterable<string>, watch = false): Promise<Nodes> {
     const read = await Promise.all(
       [...new Set(keys)].map(async (key) => {

@@ -4,7 +4,7 @@ import type { Condition, Write } from '../tree/tree.ts'
 import { BLANK, isBlankable, type Node } from './nodes.ts'
 import { ANY_VERSION, type Right, type Step } from './wire/protocol.ts'
 
-interface Terms {
+interface WriteContext {
   readonly path: (key: string) => string
   /** This agent's session, which owns the ephemeral znodes that it creates. */
   readonly session: bigint | null
@@ -29,7 +29,7 @@ export function stepsFor(
   { key, to, strictVersion }: Pick<Write, 'key' | 'to' | 'strictVersion'>,
   conditions: readonly Condition[],
   found: ReadonlyMap<string, Node>,
-  { path, session, acl }: Terms,
+  { path, session, acl }: WriteContext,
 ): readonly Step[] {
   const others = new Set(conditions.map((condition) => condition.key).filter((other) => other !== key))
   const checks = [...others].flatMap((other) => unchanged(path(other), found.get(other), acl))

@@ -4,7 +4,10 @@ import type { Checkup, ServerCheckup } from '../../ports/checkup.ts'
 import { Fields } from '../status/reading/fields.ts'
 import { readLatentFaults } from './latent-faults.ts'
 
-/** Returns `null` if the document is no checkup, because Patroni and older releases answer an unknown path with their status. */
+/**
+ * Parses a member's checkup, the facts about its server from which `matriarchctl doctor` works. Returns `null` if the document is no checkup, because
+ * Patroni and older releases answer an unknown path with their status.
+ */
 export function readCheckup(document: Json | undefined): Checkup | null {
   const all = new Fields(document).in('checkup')
   const server = all.text('server') ?? readServer(all.in('server'))

@@ -1,6 +1,6 @@
-// Finds two incidents of a whole site: the promotion of a standby cluster, and a rejoin, in which all members replace their data by a copy of the
-// partner site. A promotion keeps the leader and a rejoin replaces it, so by the leader lock alone the first would be no incident,
-// and the second a failover.
+// Finds two incidents of a whole site in the members' journals, for `matriarchctl why`: the promotion of a standby cluster, and a rejoin, in which
+// all members replace their data by a copy of the partner site. A promotion keeps the leader and a rejoin replaces it, so by the leader lock alone
+// the first would be no incident, and the second a failover. An incident's `anchor` is the event that gives it its kind.
 import { isStep, type JournalEvent } from './events.ts'
 import { isNotable } from './notable.ts'
 import type { Story } from './story.ts'
@@ -8,6 +8,7 @@ import type { Story } from './story.ts'
 /** What the members do within this time after a promotion belongs to it. */
 const FOLLOW_MS = 30_000
 
+/** The results of a cycle that show a member to be in a standby cluster, and in a primary cluster. */
 const IN_STANDBY_SITE = [
   'standby-leader-with-lock',
   'standby-leader-by-acquiring',
@@ -26,8 +27,8 @@ function firstOfCycle(events: readonly JournalEvent[], event: JournalEvent): Jou
 
 function storyOf(kind: 'promotion' | 'rejoin', anchor: JournalEvent, events: readonly JournalEvent[]): Story {
   const [from, until] = [(events[0] ?? anchor).at, (events.findLast(isNotable) ?? anchor).at]
-  const unasked = { leaders: null, request: null, askedBy: null, isFormerSilent: false }
-  return { kind, from, until, subject: anchor.member, anchor, events, ...unasked }
+  const noRequest = { leaders: null, request: null, askedBy: null, isFormerSilent: false }
+  return { kind, from, until, subject: anchor.member, anchor, events, ...noRequest }
 }
 
 /** Returns the promotions of members whose last known role was one in a standby cluster. */
@@ -103,15 +104,16 @@ export function acrossRejoins(
 ): readonly Story[] {
   const rejoins = rejoinsIn(events)
   const starts = rejoins.map(({ anchor }) => events.indexOf(firstOfCycle(events, anchor)))
-  const later = rejoins.flatMap(({ anchor, ledAt }, i) => {
+  const fromRejoins = rejoins.flatMap(({ anchor, ledAt }, i) => {
     const since = events.slice(starts[i], starts[i + 1])
     const stories = storiesIn(since)
-    const parts = stories.filter((one) => one.anchor.at <= ledAt)
-    const ofParts = new Set(parts.flatMap((one) => one.events))
-    const own = since.filter((one) => one.at <= ledAt || ofParts.has(one))
-    const after = Number.isFinite(ledAt) ? parts.findLast(({ leaders }) => leaders)?.leaders?.after : undefined
+    // Incidents that begin before the site has a leader again become a part of the rejoin.
+    const absorbed = stories.filter((one) => one.anchor.at <= ledAt)
+    const absorbedEvents = new Set(absorbed.flatMap((one) => one.events))
+    const own = since.filter((one) => one.at <= ledAt || absorbedEvents.has(one))
+    const after = Number.isFinite(ledAt) ? absorbed.findLast(({ leaders }) => leaders)?.leaders?.after : undefined
     const leaders = after === undefined ? null : { before: null, after }
-    return [{ ...storyOf('rejoin', anchor, own), leaders }, ...stories.filter((one) => !parts.includes(one))]
+    return [{ ...storyOf('rejoin', anchor, own), leaders }, ...stories.filter((one) => !absorbed.includes(one))]
   })
-  return [...storiesIn(events.slice(0, starts[0])), ...later]
+  return [...storiesIn(events.slice(0, starts[0])), ...fromRejoins]
 }

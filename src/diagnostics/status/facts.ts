@@ -60,7 +60,7 @@ export interface ClusterFacts {
   readonly storeHeardMsAgo: number
   /** The members, sorted by name. */
   readonly members: readonly SeenMember[]
-  /** The election rules' verdict on each possible successor, as if the lock were free now. */
+  /** The election rules' verdict on each possible successor, as if the lock were free now. One that `yields` is fit, but would lose to another. */
   readonly candidates: readonly Prospect[]
   /** The members that could be synchronous standbys of a given primary after a given member is lost. */
   readonly standbysOf: Insight['standbysOf']

@@ -1,3 +1,7 @@
+/**
+ * Builds the state of the whole cluster that `matriarchctl status` and the dashboard show: whether it takes writes, its problems, what the loss of
+ * each host would do, and a row for each member.
+ */
 import { pending } from '../../cluster/keys/failover-request.ts'
 import { lastLeaderOf } from '../../cluster/keys/last-leader.ts'
 import { lockOwner, memberNamed } from '../../cluster/keys/view.ts'
@@ -45,7 +49,7 @@ export interface MemberState {
   /** No member leads, and this one, which is absent or stopped, was the last to. */
   readonly ledLast?: true
   readonly state: string
-  /** `null`: it answers. */
+  /** For how long its agent has not answered. It is `null` if the agent answers, or the time is unknown. */
   readonly silentForMs: number | null
   readonly answers: boolean
   readonly timeline: number | null
@@ -60,11 +64,11 @@ export interface MemberState {
   readonly upstream: string | null
   /** `sync`, `quorum`, `potential` or `async`, as its upstream reports it; `null`: it reports none. */
   readonly syncState: string | null
-  /** `disk stalled for 12 s` */
+  /** A phrase for each stall, such as `disk stalled for 12 s`. */
   readonly stalls: readonly string[]
   readonly work: readonly RunningWork[]
   readonly leaseLeftMs: number | null
-  /** `null` for the leader. */
+  /** Whether this member could take over. It is `null` for the leader. */
   readonly takeover: Takeover | null
   /** The share of the primary's hot blocks that this standby has read into its cache, or `null` if it is no warm standby or the share is unknown. */
   readonly warmRatio: number | null
@@ -80,22 +84,25 @@ export interface ClusterState {
   /** The member that has collected this state. */
   readonly teller: string
   readonly scope: string
+  /** Whether the cluster takes writes. */
   readonly verdict: Verdict
   readonly problems: readonly Problem[]
   readonly ifLeaderIsLost: string | null
   /** The timeout, the voters and the heartbeat statistics, while fast failover is armed. */
   readonly fastFailover?: string
-  /** One for each member and witness that is up. */
+  /** What would happen if a host were lost, for each member and witness that is up. */
   readonly forecasts: readonly Forecast[]
-  /** It is absent if there is no leader or no other running member. */
+  /** The result of the members' test logins to each possible leader. It is absent if there is no leader or no other running member. */
   readonly rehearsal?: RehearsalState
   /** The loss of the leader would stop writes, and `expect_redundancy: false` has not accepted that. */
   readonly lacksFailover?: true
   readonly members: readonly MemberState[]
+  /** The voters of the built-in Raft that are no members. */
   readonly witnesses: readonly Witness[]
   /** Only a cluster with `partner_site` has this. */
   readonly otherSite?: OtherSiteState
   readonly lockOwner: string | null
+  /** The time since the collecting member last read the DCS. */
   readonly storeHeardMsAgo: number
   readonly settings: {
     readonly ttlMs: number
@@ -107,6 +114,7 @@ export interface ClusterState {
   }
   /** The `sync` key, which says which members have every acknowledged commit. */
   readonly sync: { readonly leader: string; readonly voters: readonly string[]; readonly quorum: number } | null
+  /** A scheduled switchover. */
   readonly planned: { readonly at: string; readonly from: string | null; readonly to: string | null } | null
   /** A line for each interval and gap of the recovery window. It is empty without backups, or until a leader has checked them. */
   readonly recoveryWindow: readonly string[]
@@ -129,7 +137,9 @@ export function stateOf(facts: ClusterFacts): ClusterState {
   const fastFailover = fastFailoverStatistics(facts)
   const otherSite = otherSiteOf(facts)
   const rehearsal = rehearsalOf(facts)
-  const isFatal = forecasts.some(({ host, writes }) => host === leaderOf(facts)?.name && writes === 'stop')
+  const leaderLossStopsWrites = forecasts.some(
+    ({ host, writes }) => host === leaderOf(facts)?.name && writes === 'stop',
+  )
   return {
     at,
     teller,
@@ -140,7 +150,9 @@ export function stateOf(facts: ClusterFacts): ClusterState {
     ...(fastFailover && { fastFailover }),
     forecasts,
     ...(rehearsal && { rehearsal }),
-    ...(isFatal && !settings.standbyCluster && settings.expectsRedundancy !== false && { lacksFailover: true }),
+    ...(leaderLossStopsWrites &&
+      !settings.standbyCluster &&
+      settings.expectsRedundancy !== false && { lacksFailover: true }),
     members: facts.members.map((member) => memberState(facts, member)),
     witnesses: witnessesOf(facts),
     ...(otherSite && { otherSite }),
@@ -185,7 +197,7 @@ function memberState(facts: ClusterFacts, seen: SeenMember): MemberState {
     version: report?.version ?? member?.data.agentVersion ?? null,
     hasPage: report?.hasPage ?? false,
     isLeader,
-    role: roleWord(facts, seen, isLeader),
+    role: displayedRole(facts, seen, isLeader),
     ...(hasLedLast(facts, seen) && { ledLast: true }),
     state:
       report === null
@@ -214,17 +226,17 @@ function memberState(facts: ClusterFacts, seen: SeenMember): MemberState {
 }
 
 function hasLedLast(facts: ClusterFacts, { name, report }: SeenMember): boolean {
-  const isUnled = leaderOf(facts) === null && lockOwner(facts.view) === null
-  return isUnled && name === (report === null ? lastLeaderOf(facts.view) : stoppedLastLeader(facts))
+  const hasNoLeader = leaderOf(facts) === null && lockOwner(facts.view) === null
+  return hasNoLeader && name === (report === null ? lastLeaderOf(facts.view) : stoppedLastLeader(facts))
 }
 
 /** A member's own report takes precedence over the last view of the DCS. */
-function roleWord(facts: ClusterFacts, { name, report }: SeenMember, isLeader: boolean): string {
+function displayedRole(facts: ClusterFacts, { name, report }: SeenMember, isLeader: boolean): string {
   if (isLeader) return facts.settings.standbyCluster ? 'standby leader' : 'leader'
   const role = rowRole(name, facts.view, facts.settings)
   const isDemoted = report?.holdsLock === false && report.inRecovery === true
-  const isFormer = (role === 'leader' || role === 'standby_leader') && (isDemoted || leaderOf(facts) !== null)
-  return isFormer ? 'replica' : role.replace('_', ' ')
+  const isFormerLeader = (role === 'leader' || role === 'standby_leader') && (isDemoted || leaderOf(facts) !== null)
+  return isFormerLeader ? 'replica' : role.replace('_', ' ')
 }
 
 function memberAt({ view }: ClusterFacts, address: string): string {

@@ -76,27 +76,27 @@ function whyUnrepaired(ha: Pick<Ha, 'name' | 'postgres' | 'memory' | 'problems'>
   if (divergence.obstacle === null || !(hasDiverged || start.failed)) return null
   const because = inOneLine(divergence.obstacle, verdict === 'replaceable' ? REASON_MAX : SHORT_REASON_MAX)
   const leader = store.view && leaderMember(store.view)
-  const hasSource = !settings.standbyCluster || (leader?.data.state === 'running' && leader.name !== ha.name)
-  const advice = adviceOn(verdict, hasSource ? 'A new copy helps: matriarchctl reinit' : NO_SOURCE)
-  const advised = (text: string): Reasoned => ({
+  const hasCopySource = !settings.standbyCluster || (leader?.data.state === 'running' && leader.name !== ha.name)
+  const advice = adviceOn(verdict, hasCopySource ? 'A new copy helps: matriarchctl reinit' : NO_SOURCE)
+  const withAdvice = (text: string): Reasoned => ({
     text: `${text}. ${advice}`,
-    reasons: verdict === 'replaceable' && hasSource ? ['new_copy_helps'] : [],
+    reasons: verdict === 'replaceable' && hasCopySource ? ['new_copy_helps'] : [],
   })
   const diskError = DISK_ERROR.exec(divergence.obstacle)?.[0]
   if (diskError)
     return `a disk error (${diskError}) keeps it from rejoining: ${inOneLine(divergence.obstacle, DISK_REASON_MAX)}. Check the disk and the kernel log`
   if (hasDiverged && divergence.obstacle.startsWith('cannot log in'))
-    return advised(`${CANNOT_FOLLOW}${inOneLine(divergence.obstacle, LOGIN_REASON_MAX)}`)
-  if (mayHoldRealData(verdict)) return advised(`${CANNOT_FOLLOW}${because}`)
+    return withAdvice(`${CANNOT_FOLLOW}${inOneLine(divergence.obstacle, LOGIN_REASON_MAX)}`)
+  if (mayHoldRealData(verdict)) return withAdvice(`${CANNOT_FOLLOW}${because}`)
   if (hasDiverged) {
     const where =
       position.timeline === null || position.lsn === null
         ? ''
         : ` (timeline ${position.timeline}, ${printLsn(position.lsn)})`
-    return advised(`its data${where} are not in the leader's history, and were not repaired: ${because}`)
+    return withAdvice(`its data${where} are not in the leader's history, and were not repaired: ${because}`)
   }
   // A failed start alone proves no divergence, least of all if it is known to have another cause.
   const reason = ha.problems.list.find(({ code }) => code === 'cannot_start')?.text ?? ''
   if (/FATAL:|PANIC:|cannot be started/.test(reason) && !/timeline/.test(reason)) return null
-  return advised(`PostgreSQL does not start, and cannot be rewound: ${because}`)
+  return withAdvice(`PostgreSQL does not start, and cannot be rewound: ${because}`)
 }

@@ -1,7 +1,8 @@
-/*
- * Members rebuild one at a time, without a separate lock in the DCS. A member writes a claim into its member key, and goes on only when one
- * view shows that claim and no other. The DCS orders any two claims, so a view that shows the later one shows both. Then the member with
- * the greater name withdraws. Each claim has a new number, because a view may still show one that was withdrawn.
+/**
+ * A rebuild replaces a standby's data by a new copy. Members rebuild one at a time, so that the cluster keeps its other copies, and they need no
+ * separate lock in the DCS for that. A member writes a claim into its member key, and goes on only when one view shows that claim and no other. The
+ * DCS orders any two claims, so a view that shows the later one shows both. Then the member with the greater name withdraws. Each claim has a new
+ * number, because a view may still show one that was withdrawn.
  */
 import type { Member } from '../../cluster/keys/member.ts'
 

@@ -14,7 +14,7 @@ export type DoubtScope = Pick<Cycle, 'memory' | 'recovery' | 'problems' | 'log'>
 /** A failover cannot count on a member that may lack WAL until it streams, so the agent checks that more often than `loop_wait`. */
 const POLL_MS = 1000
 
-const STAYS_OUT = 'It neither votes nor leads until it has streamed from a primary'
+const UNTIL_STREAMED = 'It neither votes nor leads until it has streamed from a primary'
 const ADVICE = 'It may hold commits that no other member has: keep its data, and start the other members'
 
 export const NEW_COPY: WalDoubt = { kind: 'copy', evidence: 'its data directory is a new copy' }
@@ -26,7 +26,7 @@ export const NEW_COPY: WalDoubt = { kind: 'copy', evidence: 'its data directory 
 export function doubtText({ kind, evidence }: WalDoubt): string {
   if (kind === 'unreadable primary')
     return `${evidence}. It neither votes nor leads. ${ADVICE}. It needs a new copy once one of them leads`
-  return kind === 'unreadable' ? `${evidence}. ${STAYS_OUT}. ${ADVICE}` : `${evidence}. ${STAYS_OUT}`
+  return kind === 'unreadable' ? `${evidence}. ${UNTIL_STREAMED}. ${ADVICE}` : `${evidence}. ${UNTIL_STREAMED}`
 }
 
 /**
@@ -34,11 +34,11 @@ export function doubtText({ kind, evidence }: WalDoubt): string {
  * outlive the agent.
  */
 export async function setDoubt(c: DoubtScope, doubt: WalDoubt | null): Promise<void> {
-  remember(c, doubt)
+  rememberAndReport(c, doubt)
   await c.recovery.writeDoubt(doubt)
 }
 
-function remember({ memory, problems, log }: DoubtScope, doubt: WalDoubt | null): void {
+function rememberAndReport({ memory, problems, log }: DoubtScope, doubt: WalDoubt | null): void {
   memory.wal = { isRead: true, doubt }
   const text = doubt && doubtText(doubt)
   // Every `reinit` in a synchronous mode marks its new copy as possibly lacking WAL, so that is no reason for a warning.
@@ -51,17 +51,17 @@ export async function settleDoubt(
   c: DoubtScope & ServerScope & Pick<Cycle, 'name' | 'view' | 'settings' | 'clock' | 'alarm'>,
 ): Promise<void> {
   const { memory, view, name } = c
-  if (!memory.wal.isRead) remember(c, await c.recovery.readDoubt())
+  if (!memory.wal.isRead) rememberAndReport(c, await c.recovery.readDoubt())
   const { doubt } = memory.wal
   if (doubt === null || !isLocked(view)) return
   const seen = await observation(c)
   const leaderRole = leaderMember(view)?.data.role
-  const isLed = leaderRole === 'primary' || leaderRole === 'standby_leader'
+  const hasRunningLeader = leaderRole === 'primary' || leaderRole === 'standby_leader'
   const hasCaughtUp = seen !== null && streamedTimeline(seen) !== null && walPosition(seen) >= view.status.lastLsn
   // The marker is needless once the `sync` key does not name this member, because the primary names it again only after it has caught up.
   const isOnlyBehind = doubt.kind === 'copy' || doubt.kind === 'lost'
-  const isMoot = isOnlyBehind && !isReliedOn(c, name)
-  const isRefilled = doubt.kind !== 'unreadable primary' && isLed && hasCaughtUp
-  if (seen?.inRecovery === false || isMoot || isRefilled) await setDoubt(c, null)
+  const isNeedless = isOnlyBehind && !isReliedOn(c, name)
+  const hasStreamedMissingWal = doubt.kind !== 'unreadable primary' && hasRunningLeader && hasCaughtUp
+  if (seen?.inRecovery === false || isNeedless || hasStreamedMissingWal) await setDoubt(c, null)
   else if (isOnlyBehind && c.postgres.isAlive()) c.alarm.set(later(c.clock.now(), POLL_MS))
 }

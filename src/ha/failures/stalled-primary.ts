@@ -2,6 +2,9 @@
  * A primary that hangs keeps its lock, because its agent goes on renewing it. So after `primary_stall_timeout` the agent stops the server and gives
  * the lock up. That helps only if another member can take over and does not share the fault, as on common storage. So the candidates test their disks
  * first, and such failovers are rate-limited.
+ *
+ * Each cycle finds the stall whose deadline comes first, and `planFailover` says when the failover is due or what blocks it. A due failover is
+ * recorded in the DCS for the rate limit, and the primary then steps down. "Quick" (`quickMs`) refers to a timeout below 20 s for a disk that hangs.
  */
 import { isStarting } from '../../cluster/instance.ts'
 import { isSyncMember } from '../../cluster/keys/sync-state.ts'
@@ -62,7 +65,7 @@ export async function endStalledPrimary(c: Cycle): Promise<CycleResult | null> {
   // While the server starts, `primary_start_timeout` applies instead of the stall timeout. Each crash restarts that limit, so a crash loop that this
   // host's disk explains (`isLocal`) still counts.
   const stalls = memory.progress.stalls.filter(({ isLocal }) => isLocal || !isStarting(postgres.state))
-  // `raft_stall_timeout` is an upper limit, so starvation does not extend it.
+  // A stall's deadline is normally extended by the time in which the host was starved of CPU. `raft_stall_timeout` is an upper limit, so it is not.
   const counted = hasFailingRaftLog(c) ? stalls.map((stall) => ({ ...stall, starvedMs: 0 })) : stalls
   const deadline = firstDeadline(counted, settings, quickStallLimitMs(c))
   if (deadline === null || postgres.role !== 'primary') {
@@ -95,6 +98,7 @@ export async function endStalledPrimary(c: Cycle): Promise<CycleResult | null> {
   return result('stopped-stalled-primary')
 }
 
+/** Decides when the failover is due (`at`, `isDue`), or why it is blocked. `sharedAt` is when the candidates last seemed to share the stall. */
 async function planFailover(
   c: Planner,
   deadline: Deadline,
@@ -109,10 +113,11 @@ async function planFailover(
   // this much longer, in case the primary's disk recovers too.
   const graceMs = (deadline.quickMs ?? settings.primaryStallTimeoutMs) / 2
   const cycleMs = deadline.quickMs === null ? settings.loopWaitMs : QUICK_LOOK_MS
-  const sharedUntil = later(before.sharedAt ?? LONG_AGO, graceMs + cycleMs)
-  const at = Math.max(deadline.at, sharedUntil, endOfQuickTest(c, deadline)) as Instant
+  const sharedStallUntil = later(before.sharedAt ?? LONG_AGO, graceMs + cycleMs)
+  const at = Math.max(deadline.at, sharedStallUntil, testWriteHungAt(c, deadline)) as Instant
   const allowedAt = later(now, before.recordedAt === null ? rateLimitLeftMs(c) : 0)
   if (allowedAt > Math.max(at, now)) return { ...waiting, at: allowedAt, blockedBy: 'rate_limit' }
+  // An asynchronous primary in a crash loop waits for a successor that streams, or its last commits would be lost.
   const awaitsStream = deadline.stall.cause === 'crash_loop' && !isSyncActive(c)
   // Candidates are asked early: a hung test write takes seconds to tell from a slow one.
   if (elapsedMs(now, deadline.at) > graceMs) return { ...waiting, at: awaitsStream ? null : at }
@@ -122,17 +127,17 @@ async function planFailover(
   // With a timeout below 20 s, a candidate's test write would need that whole timeout to count as hung. So a pending test write already counts
   // as a sign that the candidate shares the stalled storage.
   if (candidates === 'pending' && deadline.quickMs !== null) return { ...waiting, at, sharedAt: now }
-  const uncheckedAt = later(deadline.stall.since, unconfirmedLimitMs(settings))
-  if (candidates === 'unchecked' && uncheckedAt > Math.max(at, now)) return { ...waiting, at: uncheckedAt }
+  const uncheckedDueAt = later(deadline.stall.since, unconfirmedLimitMs(settings))
+  if (candidates === 'unchecked' && uncheckedDueAt > Math.max(at, now)) return { ...waiting, at: uncheckedDueAt }
   const isDue = candidates !== 'pending' && deadline.hasEnoughSamples && clock.now() >= at
   if (!awaitsStream) return { ...waiting, at, isDue }
-  if (candidates === 'ready' && Math.max(sharedUntil, allowedAt) <= now && (await awaitStreamingSuccessor(c)))
+  if (candidates === 'ready' && Math.max(sharedStallUntil, allowedAt) <= now && (await awaitStreamingSuccessor(c)))
     return { ...waiting, at: now, isDue: true }
   // While the failover waits for a successor to stream, no time is announced for it, unless the server is down.
   if (!isDown(c)) return waiting
   // The server must have been down for a whole stall timeout. Once its crashes are too old for a loop, `primary_start_timeout` applies instead.
-  const goneAt = later(c.memory.progress.crashes.ranAt ?? LONG_AGO, settings.primaryStallTimeoutMs)
-  return { ...waiting, at: Math.max(at, goneAt) as Instant, isDue: isDue && now >= goneAt }
+  const downLongEnoughAt = later(c.memory.progress.crashes.ranAt ?? LONG_AGO, settings.primaryStallTimeoutMs)
+  return { ...waiting, at: Math.max(at, downLongEnoughAt) as Instant, isDue: isDue && now >= downLongEnoughAt }
 }
 
 /**
@@ -154,6 +159,7 @@ async function awaitStreamingSuccessor(c: Planner): Promise<boolean> {
   return found === true
 }
 
+/** Whether the server has been down for longer than a quick restart after a crash takes. */
 function isDown({ memory, clock }: Pick<Cycle, 'memory' | 'clock'>): boolean {
   return elapsedMs(memory.progress.crashes.ranAt ?? LONG_AGO, clock.now()) > QUICK_RESTART_MS
 }
@@ -162,30 +168,40 @@ function isDown({ memory, clock }: Pick<Cycle, 'memory' | 'clock'>): boolean {
  * With a timeout below 20 s, the moment at which the pending test write has hung for that whole timeout. The start of the stall cannot be
  * used, because it may date from the previous cycle, and `loop_wait` may be longer than the whole timeout.
  */
-function endOfQuickTest({ probes }: Pick<Cycle, 'probes'>, { quickMs }: Deadline): Instant {
+function testWriteHungAt({ probes }: Pick<Cycle, 'probes'>, { quickMs }: Deadline): Instant {
   return quickMs === null ? LONG_AGO : later(probes.read()?.disk.openSince ?? LONG_AGO, quickMs)
 }
 
-/** The limit guards against a load that stalls each primary in turn. A Raft log that cannot be written shows a fault of this host instead. */
+/**
+ * The time until the rate limit allows another failover. The limit guards against a load that stalls each primary in turn. It does not apply to a
+ * Raft log that cannot be written, which shows a fault of this host.
+ */
 function rateLimitLeftMs({ view, settings, clock, problems }: Planner): number {
   if (hasFailingRaftLog({ problems })) return 0
   return settings.limitsStallFailovers ? failoverBarredForMs(view.status.stallFailoverAt, clock.wallMs()) : 0
 }
 
-/** `unchecked`: the candidates cannot test their disks (Patroni, an older agent), and may share the storage that hangs. */
+/**
+ * Asks the likely successors for a test write, and says whether a failover would help.
+ * - `ready`: one has passed the test, or this stall needs none.
+ * - `pending`: a test write has not ended yet.
+ * - `unchecked`: they cannot test their disks (Patroni, an older agent), and may share the storage that hangs.
+ * - `stalled`: none has passed, and a test has failed.
+ * - `none`: no member can take over.
+ */
 async function judgeCandidates(
   c: Planner,
   stall: OpenStall,
 ): Promise<'ready' | 'unchecked' | 'pending' | 'stalled' | 'none'> {
   const question = failoverQuestion(c)
   const members = addressesOf(successorCandidates(question))
-  const [heard, tests, dcs] = await Promise.all([
+  const [peerStatuses, tests, dcs] = await Promise.all([
     askForSuccession(c, question, { hearsAllCandidates: true }),
     askWitnesses(c, members, 'candidate'),
     c.storeFailed ? askWitnesses(c, members, 'dcs') : null,
   ])
   // If the DCS is down for all, no member can be elected, and a stopped primary could not even serve again when its stall ends.
-  const statuses = heard.filter(
+  const statuses = peerStatuses.filter(
     (peer) => !members.some(({ name }, i) => name === peer.name && dcs && dcs[i] !== 'passed'),
   )
   // Standbys receive the same WAL, so their disks may be as full. A test write that needs no new space would still pass.

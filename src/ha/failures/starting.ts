@@ -1,4 +1,7 @@
-/** A start of PostgreSQL that outlasts its cycle. The leader keeps the lock meanwhile, but only for as long as no failover would be better. */
+/**
+ * What the leader does while its PostgreSQL is still starting, or in crash recovery, at the next cycle. It keeps the lock, but fails over when
+ * `primary_start_timeout` has passed and another member can take over, or earlier if a failover would end the outage sooner.
+ */
 import type { LongAction } from '../../cluster/reports/long-action.ts'
 import { elapsedMs } from '../../cluster/time.ts'
 import { endOfShutdown } from '../demotion/handover.ts'
@@ -12,7 +15,10 @@ import type { Cycle } from '../world.ts'
 import { failOverIfFaster } from './crash-failover.ts'
 import { allowanceFor } from './start-plan.ts'
 
-/** The leader waits for its server, or for the long action that works on it, for as long as `allowanceFor` permits. */
+/**
+ * Keeps the lock while the server starts, or fails over.
+ * @param action the long action that works on the server, such as a crash recovery. It is absent during a plain start
+ */
 export async function waitOrFailOver(c: Cycle, { action }: { readonly action?: LongAction }): Promise<CycleResult> {
   const { postgres, clock } = c
   // The action may have ended during this cycle.

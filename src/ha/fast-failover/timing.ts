@@ -1,7 +1,8 @@
 /**
- * The primary must be suspended before any voter's promise not to revoke the leader key ends, although their clocks are not synchronized and the
- * lease guard needs time to act. So the primary's lease is shorter than the promise. This file derives that margin, and the protocol's other
- * intervals, from the one timeout.
+ * Fast failover lets standbys (the voters) delete the leader key of a silent primary. With each heartbeat that it acknowledges, a voter promises not
+ * to do so for one timeout. The primary must be suspended before any such promise ends, although the clocks are not synchronized and the lease guard
+ * needs time to act. So the primary's lease is shorter than the promise. This file derives that margin, and the protocol's other intervals, from the
+ * one timeout.
  */
 import { isShortTimeout, PEER_LEASE_MS } from '../../cluster/keys/peer-lease.ts'
 
@@ -13,7 +14,7 @@ export interface PeerTiming {
   readonly intervalMs: number
   /** The longest round trip that a voter may have. */
   readonly roundTripMs: number
-  /** The primary disarms after this time without any acknowledgement. */
+  /** After this time without any acknowledgement the primary disarms: it ends fast failover, and relies on the lease in the DCS alone. */
   readonly silenceMs: number
   /** The primary's lease from sending a heartbeat. The rest of the timeout is the guard's time to act, and covers clock drift. */
   readonly leaseMs: number
@@ -35,16 +36,18 @@ export function peerTiming(timeoutMs: number): PeerTiming {
 }
 
 /**
- * With `fast_failover_agent_grace`, the guard begins to renew the lease by its own queries (echoes) this long after the last acknowledged heartbeat,
- * when the answer to the next one is overdue.
+ * With `fast_failover_agent_grace`, the lease guard keeps the lease alive by its own queries (echoes) while the agent is away. It begins this long
+ * after the last acknowledged heartbeat, when the answer to the next one is overdue.
  */
 export const firstEchoMs = (timeoutMs: number): number => Math.round(0.4 * timeoutMs)
 
-/** A voter's bound on the lease that echoes can add to one heartbeat. It has the same margin for drift as a promise. */
+/** How long after a heartbeat a voter must assume that echoes keep the primary's lease alive. It has the same margin for drift as a promise. */
 export const echoesEndMs = (enrolledMs: number, graceMs: number): number =>
   Math.ceil(1.2 * (firstEchoMs(enrolledMs) + graceMs)) + enrolledMs
 
-/** For a timeout below 1 s the voters enroll with the default. The heartbeats then name the shorter timeout. */
+/**
+ * The timeout that the voters accept when fast failover is set up. For a wanted one below 1 s it is the default, and the heartbeats name the shorter.
+ */
 export const enrolledTimeoutMs = (wantedMs: number): number =>
   isShortTimeout(wantedMs) ? PEER_LEASE_MS.default : wantedMs
 
@@ -62,5 +65,5 @@ export const DCS_REPEAT_MS = 500
  */
 export const RESTORE_MS = 5000
 
-/** An agent that expects to be replaced neither arms nor votes for this time. */
+/** An agent that is about to be stopped or restarted takes no part in fast failover for this time, so that its absence causes no failover. */
 export const REPLACEMENT_MS = 30_000

@@ -1,8 +1,11 @@
 /*
- * Invariant: while a primary leads by failsafe consent, every other member keeps its promise not to lead. A promise lasts `ttl`. It ends
- * earlier only when the primary says that the DCS outage is over, which it does after it has renewed its lock or its server has stopped. It
- * says so in its member key, and after a clean shutdown also in a farewell (demotion/farewell.ts). Each outage has a number that is never used again, so
- * a late request, a late or repeated farewell, an old member key and a restored DCS end no promise that is still needed.
+ * `failsafe_mode`: a primary that cannot reach the DCS goes on taking writes while every other member consents. A member's consent is a promise not
+ * to run ("race") for the leader lock.
+ *
+ * Invariant: while a primary leads by failsafe consent, every other member keeps its promise. A promise lasts `ttl`. It ends earlier only when the
+ * primary says that the DCS outage is over, which it does after it has renewed its lock or its server has stopped. It says so in its member key, and
+ * after a clean shutdown also in a "farewell", the request `DELETE /failsafe`. Each outage has a number that is never used again, so a late request,
+ * a late or repeated farewell, an old member key and a restored DCS end no promise that is still needed.
  */
 import { roleClass } from '../../cluster/instance.ts'
 import { type ClusterView, failsafeMembers, memberNamed } from '../../cluster/keys/view.ts'
@@ -29,6 +32,7 @@ function change(memory: Pick<Memory, 'failsafe'>, changes: Partial<Consent>): vo
 /** How long one member may take to consent. A primary without the DCS asks all members in parallel. */
 const CONSENT_MS = 2000
 
+/** Whether this member has given consent, or received that of all others, within the last `ttl`. */
 export function isFailsafeActive(ha: Pick<Ha, 'memory' | 'clock'>): boolean {
   const { failsafe, settings } = ha.memory
   return elapsedMs(failsafe.at, ha.clock.now()) < settings.ttlMs
@@ -158,6 +162,7 @@ export function receiveFailsafe(
   // The farewell has overtaken this request. Consent would only keep the cluster without a primary for another `ttl`.
   if (farewell?.name === name && farewell.outage === outage)
     return { status: 409, body: 'The outage has ended', lsn: null }
+  // If promises for several primaries or outages overlap, none is recorded in `promisedFor`, so that the end of one outage cannot end them all.
   const isOnlyPromise = !isFailsafeActive(ha) || (leader?.name === name && promisedFor === outage)
   const isRepeated = isFailsafeActive(ha) && leader?.name === name && leader.apiUrl === apiUrl
   const at = clock.now()

@@ -1,4 +1,7 @@
-/** Removes the DCS records that describe the cluster's former data. Only the holder of the lock may write those keys. */
+/**
+ * After a rejoin of a site or an in-place upgrade the cluster has other data, and the WAL positions, timelines and synchronous standbys in the DCS
+ * would mislead an election. This file removes those records. Only the holder of the lock may write those keys.
+ */
 import { NO_STATUS, type Status } from '../../cluster/keys/status.ts'
 import type { Budget } from '../../ports/clock.ts'
 import type { StoreOutcome } from '../../ports/dcs.ts'

@@ -1,7 +1,12 @@
 /**
- * A standby that needs WAL which no longer exists never catches up, and only a new copy cures it. But a refused login or a slow archive looks the
- * same at first, and the old data may hold commits that no other member has. So the agent searches for the WAL beside the cycle, lets verdict.ts
- * judge, and judges all facts again before it replaces the data.
+ * Rebuilds a standby, that is, replaces its data by a new copy without being asked. A standby that needs WAL which no longer exists never catches up,
+ * and only a new copy cures it. But a refused login or a slow archive looks the same at first, and the old data may hold commits that no other member
+ * has. So a standby that gets no WAL (it is "stuck") goes through these steps:
+ * 1. It tries a replication login and reads PostgreSQL's log, to report a simple cause early.
+ * 2. It searches for the missing WAL, beside the cycle.
+ * 3. If that WAL is gone, it checks whether the leader has all its commits (the `proof`), and verdict.ts judges.
+ * 4. It claims its turn in its member key, because members rebuild one at a time.
+ * 5. It judges all facts again, and then replaces the data.
  */
 import { isStarting } from '../../cluster/instance.ts'
 import { isLocked } from '../../cluster/keys/view.ts'
@@ -29,8 +34,8 @@ export const NO_REBUILD: Rebuild = { ...NOT_STUCK, isSearching: false, otherCaus
  * The wait before the first search for the WAL that a standby lacks. PostgreSQL retries every 5 s, and after a failover a standby needs
  * several attempts.
  */
-const PATIENCE = { loops: 3, leastMs: 20_000 }
-/** A refused login or an error in the log needs no such patience. This wait only keeps their report out of the way of a failover. */
+const FIRST_SEARCH_AFTER = { loops: 3, leastMs: 20_000 }
+/** A refused login or an error in the log is reported after only this long. The wait keeps that report from appearing during an ordinary failover. */
 const LOGIN_TRIAL_MS = 3000
 /** A search may fetch a segment from the archive, so the pause between searches grows, up to this limit, while the standby stays stuck. */
 const SEARCH_PAUSE_MAX_MS = 300_000
@@ -51,30 +56,30 @@ export async function rebuildIfWalIsGone(c: RebuildScope): Promise<CycleResult |
   const { memory, actions } = c
   const action = actions.running
   if (action?.kind === 'reinitialize') change(memory, NOT_STUCK)
-  const begun = action ? null : await watch(c)
+  const begun = action ? null : await examineStandby(c)
   const { problem } = memory.rebuild
   if (c.problems.report('cannot_reach_leader', problem)) c.log.error(`This member gets no WAL: ${problem?.text}`)
   return begun
 }
 
-async function watch(c: RebuildScope): Promise<CycleResult | null> {
+async function examineStandby(c: RebuildScope): Promise<CycleResult | null> {
   const { memory, postgres } = c
   const follows = isLocked(c.view) && !holdsLock(c) && postgres.role === 'replica' && postgres.state === 'running'
   const seen = follows ? await observation(c) : null
   const wanted = walWanted(c, seen)
   if (!wanted) {
-    const hasHelped = seen !== null && getsWal(seen)
-    change(memory, { ...NOT_STUCK, ...(hasHelped ? { backoff: null } : {}) })
+    const receivesWal = seen !== null && getsWal(seen)
+    change(memory, { ...NOT_STUCK, ...(receivesWal ? { backoff: null } : {}) })
     return null
   }
-  const stuck = noteStuck(c, wanted)
+  const stuck = recordStuck(c, wanted)
   tryLoginIfDue(c, wanted, stuck)
   readLog(c, wanted, stuck)
   searchIfDue(c, wanted, stuck)
   return actOnSearch(c, wanted)
 }
 
-function noteStuck({ memory, clock, postgres }: RebuildScope, { leader, end }: WalSearchRequest): Stuck {
+function recordStuck({ memory, clock, postgres }: RebuildScope, { leader, end }: WalSearchRequest): Stuck {
   const known = memory.rebuild.stuck
   if (known?.leader === upstreamName(leader) && known.end === end) return known
   const since = isStarting(postgres.state) ? postgres.stateSince : clock.now()
@@ -122,7 +127,7 @@ function searchIfDue(c: RebuildScope, wanted: WalSearchRequest, stuck: Stuck): v
   const { memory, clock } = c
   const { isSearching, found } = memory.rebuild
   const last = found?.at ?? stuck.since
-  const patienceMs = Math.max(PATIENCE.loops * c.settings.loopWaitMs, PATIENCE.leastMs)
+  const patienceMs = Math.max(FIRST_SEARCH_AFTER.loops * c.settings.loopWaitMs, FIRST_SEARCH_AFTER.leastMs)
   const pauseMs = Math.max(patienceMs, Math.min(elapsedMs(stuck.since, last) / 2, SEARCH_PAUSE_MAX_MS))
   if (isSearching || elapsedMs(last, clock.now()) < pauseMs) return
   change(memory, { isSearching: true })
@@ -217,9 +222,9 @@ async function rebuild(ha: RebuildScope, source: Upstream, proof: Proof, signal:
  * are kept. So a different result calls the rebuild off.
  */
 async function isStillDue(ha: RebuildScope, proof: Proof, signal: AbortSignal): Promise<boolean> {
-  const look = ha.postgres.state === 'running' ? await ha.sql.look(signal) : null
+  const queried = ha.postgres.state === 'running' ? await ha.sql.look(signal) : null
   const before = await freshCycle(ha, signal)
-  const wanted = before && walWanted(before, look?.kind === 'observed' ? look.observation : null)
+  const wanted = before && walWanted(before, queried?.kind === 'observed' ? queried.observation : null)
   if (!wanted || wanted.end !== ha.memory.rebuild.stuck?.end) return false
   const wal = await ha.copies.searchWal(wanted, signal)
   if (wal.kind !== 'removed') return false

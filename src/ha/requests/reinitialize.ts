@@ -1,6 +1,7 @@
 /**
- * A request for a new copy arrives beside the cycle, and destroys this member's data. By then the member may have become the leader, or a cycle may
- * have begun another long action. So the checks and the start of the copy happen together under the cycle's mutex, on a fresh view of the DCS.
+ * Handles `matriarchctl reinit`, which destroys this member's data and copies them anew. The request arrives outside the HA cycle, so the member may
+ * just have become the leader, or a cycle may have begun another long action. Therefore the checks and the start of the copy happen together under
+ * the cycle's mutex, on a fresh view of the DCS.
  */
 import { isLocked, leaderMember } from '../../cluster/keys/view.ts'
 import { lastSlotsWords } from '../../cluster/last-slots.ts'
@@ -54,6 +55,7 @@ export async function reinitialize(
   return answer ?? reinitialize(ha, request, signal, attempt + 1)
 }
 
+/** `lastSlots` names the logical slots that the primary lacks, and that are therefore lost with this member's data. */
 type CopyPlan =
   | { readonly kind: 'copy'; readonly source: Upstream; readonly lastSlots: string | null }
   | { readonly kind: 'refused'; readonly answer: RequestAnswer }

@@ -1,6 +1,6 @@
 /**
  * The two situations in which a member starts no PostgreSQL because of its partner, the standby cluster in another site. The site is closed if the
- * partner was promoted, or may have been, because it would be a second primary. It is rejoining while it becomes that partner's standby.
+ * partner was promoted, or may have been, because this site would be a second primary. It is rejoining while it becomes that partner's standby.
  */
 import { lockOwner } from '../../cluster/keys/view.ts'
 import { standDown } from '../bootstrap/directory.ts'
@@ -14,6 +14,10 @@ import { takeRejoinSteps } from './rejoining.ts'
 
 /** What `stayClosed` and `rejoinPartner` need to know besides the cycle's usual facts. */
 export interface SiteDetails {
+  /**
+   * Why the site is closed. Its kind is `closed` if a promotion is proven, `held` until one is ruled out, and `asking` or `slow` while the partner's
+   * answer is awaited.
+   */
   readonly closure?: Closure
   /** The data directory is empty. */
   readonly isEmpty?: boolean
@@ -33,6 +37,7 @@ async function mayKeepRunning(c: Cycle, closure: Closure | undefined): Promise<b
   return closure !== undefined && closure.kind !== 'closed' && !c.memory.partner.wasDown && !(await isPrimary(c))
 }
 
+/** Stops the server and releases the lock, unless either may stay. @returns false if the stop has failed */
 async function keepDown(c: Cycle, { isEmpty = false, closure }: SiteDetails): Promise<boolean> {
   // A leader keeps its old key until the partner has answered, so that a quick restart of the site needs no election.
   const releasesLock = holdsLock(c) && closure?.kind !== 'asking'

@@ -3,13 +3,17 @@ import type { Instant } from '../../cluster/time.ts'
 import type { Timeline } from '../../cluster/wal/timeline.ts'
 
 /**
- * What a member has learnt about the partner site, its standby cluster. If that was promoted during an outage of this site, this site must stay
- * closed: its members start no PostgreSQL. Written only by site/partner-memory.ts.
+ * What a member has learnt about the partner site, which is this site's standby cluster. If the partner was promoted during an outage of this site,
+ * both would take writes, so this site must stay "closed": its members start no PostgreSQL. A returning member therefore asks the partner's servers
+ * first (`inquiry`), and in normal operation the primary records how the partner looks (`watch`). Written only by site/partner-memory.ts.
  */
 export interface Partner {
-  /** This member has seen its site in service. Until this time a failover is an ordinary one, for which the partner is not asked. */
+  /** This member has recently seen a primary of its own site. Until this time a failover is an ordinary one, for which the partner is not asked. */
   readonly inServiceUntil: Instant
-  /** Until this time the member goes on without waiting for the partner's next answer. It is `null` while the member is kept from leading. */
+  /**
+   * Until this time the last check counts, and the member may start or lead without waiting for the partner's next answer. It is `null` while the
+   * member is kept from leading.
+   */
   readonly clearedUntil: Instant | null
   /** The member's server was down while the site was closed, so a server that runs now was started by hand. */
   readonly wasDown: boolean
@@ -30,14 +34,15 @@ export interface PartnerWatch {
   readonly primaryAt: Instant
   /** The time of the last cycle without the DCS, in an outage that began while this member was the primary. */
   readonly outageAt: Instant | null
+  /** When the next round of questions to the partner's servers is due. */
   readonly dueAt: Instant
   /** When the round of questions began that is still running. */
   readonly round: Instant | null
-  /** Why the last answers would keep a returning site closed. */
+  /** Why the partner's last answers would keep this site closed if it came back from an outage now. */
   readonly closure: { readonly reason: string; readonly since: Instant } | null
 }
 
-/** The questions by which a member finds out whether the partner was promoted, before it starts or leads. */
+/** The state of the check by which a member finds out, before it starts or leads, whether the partner was promoted. */
 export interface Inquiry {
   /** Another member's report that the partner was promoted. It does not expire, because the partner is also silent during its own failovers. */
   readonly hearsay: string | null
@@ -47,7 +52,7 @@ export interface Inquiry {
   readonly round: { readonly isDone: boolean; readonly outdatedAt: Instant } | null
   /** A cycle has judged the answers of at least one round of questions. */
   readonly hasAsked: boolean
-  /** The end of the wait for a slow partner. */
+  /** The end of the wait for a partner server that accepts connections but has not answered. */
   readonly patientUntil: Instant | null
 }
 

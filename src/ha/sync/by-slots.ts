@@ -7,9 +7,11 @@ export interface SlottedStandby {
 }
 
 /**
- * The result is negative if `a` is preferred for its logical slots. That matters because only a synchronous standby is promoted.
- * A standby needs verified copies of the slots to become synchronous, but any copies to stay so. Every restart of an agent makes its copies
- * unverified for a while, and that must not swap the synchronous standby back and forth.
+ * Compares two candidates for the synchronous standby by their copies of the logical slots. Only a synchronous standby is promoted, so it should be
+ * one on which those slots survive. The result is negative if `a` is preferred.
+ *
+ * A standby needs verified copies to become synchronous, but any copies to stay so. Every restart of an agent makes its copies unverified for a
+ * while, and that must not change the synchronous standby back and forth.
  */
 export function compareBySlots(required: readonly string[], a: SlottedStandby, b: SlottedStandby): number {
   return Number(hasSlots(required, b)) - Number(hasSlots(required, a))

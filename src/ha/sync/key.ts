@@ -1,6 +1,7 @@
 /**
- * A write of the `sync` key with an unknown outcome may arrive later, and a restored DCS shows an old key. So what a primary reads there may not say
- * which standbys have its commits. It goes by its own last write instead, and counts no key as stored while a write may still arrive.
+ * Reads and writes the `sync` key, which names the standbys (voters) that have the primary's commits. A write with an unknown outcome may arrive
+ * later, and a restored DCS shows an old key, so what a primary reads there can be wrong. It therefore goes by its own last write, and counts no key
+ * as stored while a write may still arrive (`isWriteOpen`).
  */
 import { isSyncLeader, NO_SYNC } from '../../cluster/keys/sync-state.ts'
 import { NameSet } from '../../cluster/name-set.ts'
@@ -17,6 +18,7 @@ function storedKey({ view: { sync } }: Pick<Cycle, 'view'>): Key {
   return { voters: new NameSet(sync.voters), quorum: sync.quorum }
 }
 
+/** Whether the DCS is known to hold exactly this key, with this member as its leader. */
 export function isStored(c: KeyReader, key: Key): boolean {
   return !c.memory.sync.isWriteOpen && isSyncLeader(c.view.sync, c.name) && isSameKey(key, storedKey(c))
 }

@@ -34,17 +34,17 @@ interface Candidate extends SitedStandby, SlottedStandby {
   readonly condition: StandbyCondition
 }
 
-type Observer = Pick<Cycle, 'name' | 'view' | 'settings' | 'sql' | 'memory'>
+type SyncReader = Pick<Cycle, 'name' | 'view' | 'settings' | 'sql' | 'memory'>
 
 export async function observeSync(
-  c: Observer & ServerScope & Pick<Cycle, 'identity'>,
+  c: SyncReader & ServerScope & Pick<Cycle, 'identity'>,
 ): Promise<SyncObservation | null> {
   await noteNamesChanged(c)
   const seen = await observation(c)
   if (!seen) return null
   const text = seen.synchronousStandbyNames
   const setting = readNames(c, text)
-  const usable = eligible(c, seen).filter(({ condition }) => condition.kind !== 'removed')
+  const usable = eligibleStandbys(c, seen).filter(({ condition }) => condition.kind !== 'removed')
   const { synchronousCrossSite: mode, siteZones: zones } = c.settings
   const policy = { mode, zones, primarySite: c.identity().site ?? null }
   const wanted = wantedSync(c.settings)
@@ -78,14 +78,15 @@ function candidate(member: Member, sender: WalSender, lsn: Lsn, condition: Stand
   return { member, sender, lsn, condition, site, isDoubtful, slots, isSynchronous }
 }
 
+/** The position that counts as this standby's confirmation under the present `synchronous_commit`. */
 function confirmedLsn(seen: Observation, sender: WalSender): Lsn | null {
   if (seen.synchronousCommit === 'remote_apply') return sender.replayLsn
   return seen.synchronousCommit === 'remote_write' ? sender.writeLsn : sender.flushLsn
 }
 
-export function standbySamples(c: Observer, seen: Observation): readonly StandbySample[] {
+export function standbySamples(c: SyncReader, seen: Observation): readonly StandbySample[] {
   const listed = readNames(c, seen.synchronousStandbyNames).names
-  return eligible(c, seen).map(({ member: { name }, lsn }) => ({ name, lsn, isListed: listed.has(name) }))
+  return eligibleStandbys(c, seen).map(({ member: { name }, lsn }) => ({ name, lsn, isListed: listed.has(name) }))
 }
 
 /** Whether the member's tags allow it to be a synchronous standby. The forecast of `status` asks this too. */
@@ -94,7 +95,7 @@ export function mayBeStandbyOf(primary: string, { name, data }: Member): boolean
 }
 
 /** Streaming members that may be synchronous, the best first. */
-function eligible(c: Observer, seen: Observation): readonly Candidate[] {
+function eligibleStandbys(c: SyncReader, seen: Observation): readonly Candidate[] {
   // A restarted standby streams before its agent has published that it runs. Dropping it would let the primary commit alone.
   const members = new Map(
     c.view.members
@@ -119,7 +120,7 @@ function eligible(c: Observer, seen: Observation): readonly Candidate[] {
   const slots = requiredSlots(c.view.status.logicalSlots)
   return [...found.values()]
     .filter(({ member }) => !shouldCascade(member, members, streaming))
-    .sort((a, b) => byMerit(a, b, slots))
+    .sort((a, b) => compareCandidates(a, b, slots))
 }
 
 /**
@@ -142,21 +143,23 @@ function shouldCascade(member: Member, members: ReadonlyMap<string, Member>, str
  * Compares two candidates for the synchronous standby, by the first criterion in which they differ. A standby that is synchronous already wins a
  * tie, so that the choice does not flap with the load.
  */
-function byMerit(a: Candidate, b: Candidate, slots: readonly string[]): number {
-  const last = (is: (one: Candidate) => boolean): number => Number(is(a)) - Number(is(b))
+function compareCandidates(a: Candidate, b: Candidate, slots: readonly string[]): number {
+  const sortsLast = (is: (one: Candidate) => boolean): number => Number(is(a)) - Number(is(b))
   return (
-    last(({ condition }) => isStalled(condition)) ||
+    sortsLast(({ condition }) => isStalled(condition)) ||
     // Of two standbys that have stalled, the one that has confirmed more WAL is preferred.
     (isStalled(a.condition) ? b.lsn - a.lsn : 0) ||
-    last(({ member }) => isNofailover(member.data.tags)) ||
-    last(({ condition }) => condition.kind === 'probation') ||
+    sortsLast(({ member }) => isNofailover(member.data.tags)) ||
+    sortsLast(({ condition }) => condition.kind === 'probation') ||
     syncPriority(b.member.data.tags) - syncPriority(a.member.data.tags) ||
     compareBySlots(slots, a, b) ||
+    // By `sync_state` in reverse alphabetical order, which is sync, quorum, potential, async.
     Number(a.sender.syncState < b.sender.syncState) - Number(a.sender.syncState > b.sender.syncState) ||
     b.lsn - a.lsn
   )
 }
 
+/** Leaves out standbys that lag more than `maximum_lag_on_syncnode` behind the best one, or behind the primary if there is only one. */
 function withinLag(
   c: Pick<Cycle, 'settings'>,
   seen: Observation,

@@ -3,9 +3,9 @@ import { revokeVoters } from './key.ts'
 import type { SyncScope } from './scope.ts'
 
 /**
- * While ALTER SYSTEM overrode `synchronous_standby_names`, commits may have been acknowledged without the standbys in the `sync`
- * key. They leave the key, and return by the usual steps once they have caught up.
- * @returns false: the key could not be written, or a pause leaves the override in force. The next cycle tries again
+ * While ALTER SYSTEM overrode `synchronous_standby_names`, commits may have been acknowledged without the standbys in the `sync` key. So those
+ * standbys are removed from the key, and return to it once they have caught up.
+ * @returns false if the key could not be written, or a pause leaves the override in force. The next cycle tries again
  */
 export async function revokeAfterOverride(c: SyncScope): Promise<boolean> {
   const value = c.configuration.syncOverride

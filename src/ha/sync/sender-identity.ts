@@ -66,6 +66,7 @@ export function canConfirm({ state }: WalSender): boolean {
   return state !== 'startup' && state !== 'backup'
 }
 
+/** Whether the sender uses the member's own replication slot. A sender whose slot is not known passes. */
 export function holdsSlotOf(name: string, sender: WalSender): boolean {
   return sender.slotName === undefined || sender.slotName === slotName(name)
 }
@@ -75,28 +76,32 @@ export function isRefuted(use: NameUse | undefined): boolean {
   return use?.verdict === 'duplicate' || use?.verdict === 'unproven'
 }
 
+/**
+ * Judges whether the WAL senders that use a member's name are that member.
+ * @param before the result of the previous cycle
+ */
 export function judgeName(before: NameUse | undefined, facts: NameFacts): NameUse {
   const senders = facts.senders.map((sender) => seenSender(sender, before, facts))
   const [only, another] = facts.senders.filter((_, i) => !senders[i]?.isStale)
   const proof = before?.proof ?? null
   if (!only) return { verdict: null, senders, proof, trial: null }
-  const mayWait = facts.member !== null && !isRefuted(before)
+  const mayStayPending = facts.member !== null && !isRefuted(before)
   if (another) {
-    const isPending = mayWait && mayHaveReconnected(senders, proof, facts)
+    const isPending = mayStayPending && mayHaveReconnected(senders, proof, facts)
     return { verdict: isPending ? 'pending' : 'duplicate', senders, proof, trial: null }
   }
   if (proof?.pid === only.pid) return { verdict: 'proven', senders, proof, trial: null }
   const { member, now, walEnd } = facts
   const { pid, clientAddr: address } = only
   const trial = before?.trial?.pid === pid ? before.trial : { pid, since: before?.trial?.since ?? now, walEnd }
-  const hasMoved = member !== null && member.data.connUrl !== proof?.connUrl
-  const fitsAddress = proof === null || hasMoved || proof.address === address
+  const hasNewConnUrl = member !== null && member.data.connUrl !== proof?.connUrl
+  const isExpectedAddress = proof === null || hasNewConnUrl || proof.address === address
   const hasSlot = facts.usesSlots && holdsSlotOf(facts.name, only)
-  if ((hasSlot && fitsAddress) || hasReceivedBeyond(facts, trial.walEnd)) {
+  if ((hasSlot && isExpectedAddress) || hasReceivedBeyond(facts, trial.walEnd)) {
     const connUrl = member?.data.connUrl ?? proof?.connUrl ?? null
     return { verdict: 'proven', senders, proof: { pid, address, connUrl }, trial: null }
   }
-  const isPlausible = mayWait && (hasSlot || !facts.usesSlots || facts.isNewPrimary)
+  const isPlausible = mayStayPending && (hasSlot || !facts.usesSlots || facts.isNewPrimary)
   const isPending = isPlausible && elapsedMs(trial.since, now) < facts.patienceMs
   return { verdict: isPending ? 'pending' : 'unproven', senders, proof, trial }
 }
@@ -112,6 +117,7 @@ function mayHaveReconnected(senders: readonly SeenSender[], proof: NameUse['proo
   return old.repliedAt <= next.firstSeenAt && elapsedMs(next.firstSeenAt, facts.now) < facts.patienceMs
 }
 
+/** Whether the member key shows that the member has streamed WAL beyond `position` from this primary. */
 function hasReceivedBeyond({ member, cascades }: NameFacts, position: Lsn): boolean {
   if (member === null || cascades || member.data.replicationState === 'in archive recovery') return false
   return member.data.role === 'replica' && (member.data.xlogLocation ?? 0) > position

@@ -1,3 +1,4 @@
+/** Runs the crontab jobs of the container image, which has no cron daemon. */
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { nearestMs } from '../../cluster/settings/cron.ts'
@@ -16,13 +17,13 @@ export async function keepSchedules(
   start: (job: CronJob) => void,
   signal: AbortSignal,
 ): Promise<void> {
-  let doneMs = clock.wallMs()
+  let checkedUpToMs = clock.wallMs()
   for (;;) {
     await clock.sleep(MINUTE_MS - (clock.wallMs() % MINUTE_MS), signal)
     if (signal.aborted) return
     const nowMs = clock.wallMs()
-    for (const job of jobs) if (job.schedule && nearestMs(job.schedule, doneMs, 1) <= nowMs) start(job)
-    if (nowMs > doneMs || doneMs - nowMs > SET_BACK_MS) doneMs = nowMs
+    for (const job of jobs) if (job.schedule && nearestMs(job.schedule, checkedUpToMs, 1) <= nowMs) start(job)
+    if (nowMs > checkedUpToMs || checkedUpToMs - nowMs > SET_BACK_MS) checkedUpToMs = nowMs
   }
 }
 

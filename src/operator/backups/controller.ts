@@ -24,16 +24,19 @@ type ClusterName = Pick<Reference, 'namespace' | 'name'>
 
 const RECONCILE_MS = 60_000
 const RETRY_MS = 10_000
-const REST_MS = 1_800_000
+const IDLE_RECHECK_MS = 1_800_000
 
-/** Schedules the reconciles of each cluster's backups. It has its own workers, so that a slow repository delays no change of a cluster. */
+/**
+ * The operator's controller for Backup and ScheduledBackup objects. Watch events queue their cluster, and a worker then reconciles that cluster's
+ * backups. It has its own workers, so that a slow backup repository delays no change of a cluster.
+ */
 export class BackupController {
   readonly #deps: Deps
   readonly #queue: WorkQueue<ClusterName>
   /** Holds each cluster's Backups and ScheduledBackups by their UID. */
   readonly #objects = new Map<string, Map<string, JsonObject>>()
   /** Holds the part of each cluster's status that matters for backups. */
-  readonly #clusters = new Map<string, string>()
+  readonly #clusterFingerprints = new Map<string, string>()
 
   constructor(deps: Deps) {
     this.#deps = deps
@@ -42,7 +45,7 @@ export class BackupController {
       clock,
       workers: settings.workers,
       groupOf: ({ namespace }) => namespace,
-      restMs: REST_MS,
+      restMs: IDLE_RECHECK_MS,
       work: (cluster, signal) =>
         this.#reconcile(cluster, signal).catch((error: unknown) => {
           log.warning(`Backups of ${keyOf(cluster)}: ${errorText(error)}`)
@@ -55,6 +58,7 @@ export class BackupController {
     return this.#queue.run(signal)
   }
 
+  /** Handles a watch event of a `postgresql` object. The cluster is queued only if a part of its status that matters for backups has changed. */
   noticeCluster(object: JsonObject, isGone: boolean): void {
     const cluster = referenceOf(object)
     const { currentPrimary, observedGeneration, PostgresClusterStatus } = mapAt(object, 'status')
@@ -62,15 +66,15 @@ export class BackupController {
     const failing = listAt(object, 'status', 'conditions')
       .filter((one) => BACKUP_CONDITIONS.includes(textAt(one, 'type')))
       .map((one) => textAt(one, 'status') === 'False')
-    const seen = JSON.stringify([currentPrimary, observedGeneration, PostgresClusterStatus, failing])
-    const lane = this.#clusters.has(keyOf(cluster)) ? 'progress' : 'routine'
-    if (isGone) this.#clusters.delete(keyOf(cluster))
-    else if (this.#clusters.get(keyOf(cluster)) === seen) return
-    else this.#clusters.set(keyOf(cluster), seen)
+    const fingerprint = JSON.stringify([currentPrimary, observedGeneration, PostgresClusterStatus, failing])
+    const lane = this.#clusterFingerprints.has(keyOf(cluster)) ? 'progress' : 'routine'
+    if (isGone) this.#clusterFingerprints.delete(keyOf(cluster))
+    else if (this.#clusterFingerprints.get(keyOf(cluster)) === fingerprint) return
+    else this.#clusterFingerprints.set(keyOf(cluster), fingerprint)
     this.#wake(cluster, lane)
   }
 
-  /** @param object a Backup or a ScheduledBackup */
+  /** Handles a watch event of a Backup or a ScheduledBackup. An object without a status is new, so it is queued as urgent. */
   notice(object: JsonObject, isGone: boolean): void {
     const cluster = {
       namespace: textAt(object, 'metadata', 'namespace'),
@@ -99,7 +103,7 @@ export class BackupController {
 
   #wake(cluster: ClusterName, lane: Lane): void {
     const key = keyOf(cluster)
-    if (this.#clusters.has(key) || this.#objects.has(key)) this.#queue.add(key, cluster, lane)
+    if (this.#clusterFingerprints.has(key) || this.#objects.has(key)) this.#queue.add(key, cluster, lane)
     else this.#queue.remove(key)
   }
 
@@ -108,7 +112,7 @@ export class BackupController {
     const scope = { api, namespace: named.namespace, budget: budgetOf(clock, RECONCILE_MS, signal) }
     const cluster = await readObject(scope, { apiVersion: API_VERSION, kind: 'postgresql' }, named.name)
     // The cluster belongs to another operator.
-    if (cluster && !this.#clusters.has(keyOf(named))) return null
+    if (cluster && !this.#clusterFingerprints.has(keyOf(named))) return null
     const objects = [...(this.#objects.get(keyOf(named))?.values() ?? [])]
     const backups = oldestFirst(objects.filter(({ kind }) => kind === BACKUP.kind))
     const schedules = objects.filter(({ kind }) => kind === SCHEDULED_BACKUP.kind)

@@ -5,11 +5,12 @@ export const DAY_MS = 86_400_000
 /** Renewal begins this early, so that the operator may be down for this long without a certificate expiring. */
 const RENEW_DAYS = 120
 /** Each step of a CA's replacement lasts this long, so that the kubelets update the mounted Secret and every process reads it again. */
-const SPREAD_MS = 15 * 60_000
+const PROPAGATION_MS = 15 * 60_000
 /** While the CA is being replaced, this key of the Secret holds the time of the last step. */
 const ROLLOVER = 'ca-rollover'
 
 interface Wanted {
+  /** The certificate of the CA that is to sign, in PEM format. */
   readonly authority: string
   readonly hosts: readonly string[]
   readonly nowMs: number
@@ -24,14 +25,15 @@ interface Wanted {
 export function renewal(files: SecretData, wanted: Wanted, issue: () => SecretData): SecretData | null {
   const { 'tls.crt': certificate = '', 'ca.crt': bundle = '', [ROLLOVER]: since = '' } = files
   const { authority, nowMs } = wanted
-  const hasSpread = !(nowMs - Date.parse(since) < SPREAD_MS)
-  const settled = { 'ca.crt': authority, ...(since === '' ? {} : { [ROLLOVER]: '' }) }
-  const step = { [ROLLOVER]: new Date(nowMs).toISOString() }
-  if (isFit(certificate, wanted)) return since !== '' && hasSpread ? settled : null
+  const hasPropagated = !(nowMs - Date.parse(since) < PROPAGATION_MS)
+  const onlyNewCa = { 'ca.crt': authority, ...(since === '' ? {} : { [ROLLOVER]: '' }) }
+  const stepTime = { [ROLLOVER]: new Date(nowMs).toISOString() }
+  if (isFit(certificate, wanted)) return since !== '' && hasPropagated ? onlyNewCa : null
   const trusted = bundle.match(/-----BEGIN CERTIFICATE-----[^-]+-----END CERTIFICATE-----/g) ?? []
-  if (!trusted.some((one) => isFit(certificate, { ...wanted, authority: one }))) return { ...issue(), ...settled }
-  if (!bundle.includes(authority.trim())) return { 'ca.crt': `${bundle.trim()}\n${authority}`, ...step }
-  return hasSpread ? { ...issue(), ...step } : null
+  // A certificate that is missing, expires soon or lacks a host is replaced at once. Only a good one of an old CA goes through the three steps.
+  if (!trusted.some((one) => isFit(certificate, { ...wanted, authority: one }))) return { ...issue(), ...onlyNewCa }
+  if (!bundle.includes(authority.trim())) return { 'ca.crt': `${bundle.trim()}\n${authority}`, ...stepTime }
+  return hasPropagated ? { ...issue(), ...stepTime } : null
 }
 
 /** A certificate can stay if the wanted CA has signed it, it names all hosts, and it does not expire soon. */

@@ -25,36 +25,40 @@ const isSynchronous = (state: Json): boolean => !['', 'off'].includes(textAt(sta
  */
 export function failoverCondition(state: Json, pods: readonly Pick<Pod, 'name' | 'nodeName'>[] = []): Condition {
   const forecasts = listAt(state, 'forecasts')
-  const say = (status: Condition['status'], reason: string, message: string): Condition => ({
+  const conditionOf = (status: Condition['status'], reason: string, message: string): Condition => ({
     type: TYPE,
     status,
     reason,
     message: message.slice(0, MESSAGE_MAX),
   })
-  const hostsWhere = (writes: (value: string) => boolean): string => {
+  const hostsWithReason = (writes: (value: string) => boolean): string => {
     const found = forecasts.filter((one) => writes(textAt(one, 'writes')))
     const because = textAt(found[0], 'because')
     const hosts = found.filter((one) => textAt(one, 'because') === because).map((one) => textAt(one, 'host'))
     return hosts.length === 0 ? '' : `${namesText(hosts, 'or')}: ${because}`
   }
   if (forecasts.length === 0)
-    return say(
+    return conditionOf(
       'Unknown',
       'NotReported',
       'there is no leader, it does not answer, or it runs Patroni or an older release',
     )
-  const stopping = hostsWhere((writes) => writes === 'stop')
-  if (stopping !== '') return say('False', 'SinglePointOfFailure', `writes would stop without ${stopping}`)
+  const stopping = hostsWithReason((writes) => writes === 'stop')
+  if (stopping !== '') return conditionOf('False', 'SinglePointOfFailure', `writes would stop without ${stopping}`)
   // A cluster on a single node is not meant to survive the loss of that node, and `NodesHealthy` reports the shared node.
   const shared = sharedNodes(pods).find(([, names]) => names.length < pods.length && !survives(state, names))
   if (shared) {
     const [node, names] = shared
     const remedy = isSynchronous(state) && names.includes(textAt(state, 'lockOwner')) ? `. ${STANDBY_ELSEWHERE}` : ''
-    return say('False', 'SharedNode', `writes would stop without node ${node}, which runs ${namesText(names)}${remedy}`)
+    return conditionOf(
+      'False',
+      'SharedNode',
+      `writes would stop without node ${node}, which runs ${namesText(names)}${remedy}`,
+    )
   }
-  const unknown = hostsWhere((writes) => writes !== 'continue')
-  if (unknown !== '') return say('Unknown', 'NotKnown', `writes might stop without ${unknown}`)
-  return say('True', TYPE, 'writes would continue after the loss of any one member')
+  const unknown = hostsWithReason((writes) => writes !== 'continue')
+  if (unknown !== '') return conditionOf('Unknown', 'NotKnown', `writes might stop without ${unknown}`)
+  return conditionOf('True', TYPE, 'writes would continue after the loss of any one member')
 }
 
 /** Lists the nodes that run more than one member, with the names of those members. */
@@ -75,6 +79,7 @@ function survives(state: Json, lost: readonly string[]): boolean {
   )
   if (isSynchronous(state) && valueAt(state, 'settings', 'strict') === true && rest.length < 2) return false
   if (remains(textAt(state, 'lockOwner'))) return true
+  // A new leader needs more than `quorum` voters of the `sync` key, so that one of them is sure to have every acknowledged commit.
   const hasVotes =
     listAt(state, 'sync', 'voters').filter(remains).length > Number(valueAt(state, 'sync', 'quorum') ?? 0)
   return (!isSynchronous(state) || hasVotes) && rest.some((one) => valueAt(one, 'takeover', 'can') === true)
@@ -83,9 +88,9 @@ function survives(state: Json, lost: readonly string[]): boolean {
 /** Reads from an answer to `GET /dashboard/state` whether a member could take over. Patroni and the first release do not report that. */
 export function fitnessOf(state: Json, name: string): NonNullable<Member['fitness']> {
   const member = listAt(state, 'members').find((one) => textAt(one, 'name') === name)
-  const says = (field: string): Json | undefined => valueAt(member, 'takeover', field)
-  if (says('can') === undefined || says('unknown')) return 'unknown'
-  return says('can') === true || says('onlyBySwitchover') ? 'fit' : 'unfit'
+  const takeoverField = (field: string): Json | undefined => valueAt(member, 'takeover', field)
+  if (takeoverField('can') === undefined || takeoverField('unknown')) return 'unknown'
+  return takeoverField('can') === true || takeoverField('onlyBySwitchover') ? 'fit' : 'unfit'
 }
 
 /**

@@ -25,10 +25,12 @@ export interface StatusFacts extends HealthFacts {
   readonly manifest: Pick<Manifest, 'generation' | 'ignored' | 'spec' | 'isDeleted' | 'deletionAwaits'>
   readonly pods: readonly (Pod & ReportingPod)[]
   readonly members: readonly Member[] | null
+  /** The conditions `FailoverReady` and `NodesHealthy`. */
   readonly failover?: Condition | null
   readonly nodes?: Condition
   readonly verdict?: WriteVerdict | null
   readonly step: RolloutStep
+  /** The members whose PostgreSQL has to be restarted for a changed parameter. */
   readonly restarts: readonly WaitingMember[]
   readonly poolers: readonly PoolerState[]
   readonly poolerRollout?: Wait | null
@@ -45,6 +47,7 @@ export interface StatusFacts extends HealthFacts {
   readonly unchecked?: string | undefined
   /** A major upgrade is under way, which stops the primary for as long as it needs. */
   readonly isUpgrading?: boolean
+  /** A switchover that a user has requested is under way. */
   readonly isHandingOver?: boolean
   /** Says when the cluster gets a new `docker_image`. */
   readonly imageDelay?: string | undefined
@@ -62,10 +65,10 @@ export function clusterStatus(facts: StatusFacts, nowIso: string): JsonObject {
   const { manifest, members, previous } = facts
   const healthy = members?.filter(({ isHealthy }) => isHealthy).length ?? 0
   const wanted = manifest.spec.instances
-  const waiting = waitsFor(facts)
+  const waiting = activityText(facts)
   // The crash is quoted instead of the wait, whose text changes between two crashes.
   const crash = isNew(previous) ? crashLoop(facts) : null
-  const { word, stalledSince, disruptedSince, isOverdue } = wordOf(facts, nowIso)
+  const { word, stalledSince, disruptedSince, isOverdue } = judgeStatusWord(facts, nowIso)
   // An outage gets a fixed text. The agents' own sentence may say how long it has lasted, and each new text would cause an Event.
   const failures = isOverdue
     ? [...facts.failures, crash ?? waiting ?? 'the cluster does not take writes']
@@ -76,7 +79,7 @@ export function clusterStatus(facts: StatusFacts, nowIso: string): JsonObject {
   const health = healthConditions({ ...facts, isChanging: word === 'Creating' || word === 'Updating' }, previous)
   const refusal = facts.verdict && !isServing(facts.verdict) ? facts.verdict.message : null
   const expansion = facts.unexpanded === undefined ? null : expansionCondition(facts.unexpanded, previous, nowIso)
-  const running = [
+  const runningText = [
     `${healthy} of ${wanted} members run`,
     wanted === 0 && HIBERNATED,
     refusal,
@@ -86,8 +89,8 @@ export function clusterStatus(facts: StatusFacts, nowIso: string): JsonObject {
   ]
     .filter(Boolean)
     .join('; ')
-  const state = failures[0] ?? waiting ?? `${running}${ignored}${unsynced}`
-  const reason = manifest.isDeleted ? `${PROTECTED} ${manifest.deletionAwaits.join(' and ')}; ${state}` : state
+  const state = failures[0] ?? waiting ?? `${runningText}${ignored}${unsynced}`
+  const reason = manifest.isDeleted ? `${DELETION_PENDING} ${manifest.deletionAwaits.join(' and ')}; ${state}` : state
   return {
     PostgresClusterStatus: word,
     observedGeneration: manifest.generation,
@@ -112,14 +115,14 @@ export function clusterStatus(facts: StatusFacts, nowIso: string): JsonObject {
       ...(facts.failover ? [facts.failover] : []),
       ...health,
       ...[facts.nodes, expansion, resourcesCondition(facts.pods)].flatMap((one) => one ?? []),
-    ].map((now) => withTime(now, previous['conditions'], nowIso)),
+    ].map((now) => withTransitionTime(now, previous['conditions'], nowIso)),
   }
 }
 
 /** A standby cluster takes no writes, and counts as serving its clients while it follows its source. */
 const isServing = ({ writes }: WriteVerdict): boolean => writes === 'yes' || writes === 'follows'
 
-function wordOf(facts: StatusFacts, nowIso: string): JudgedWord {
+function judgeStatusWord(facts: StatusFacts, nowIso: string): JudgedWord {
   const { manifest, previous, pods, members, verdict, failures, isUpgrading, isHandingOver = false } = facts
   const activity = activityOf(facts)
   const isReadOnly =
@@ -172,9 +175,9 @@ function memberFields({ members, step, restarts, verdict }: MemberFacts, wanted:
   // In failsafe mode or in a pause, a primary takes writes although no member has the lock.
   const serves = verdict?.writes === 'yes' || (leader?.isHealthy && verdict?.writes !== 'no')
   // The member key of a lost leader says "running" until the failover.
-  const isWhole = healthy >= wanted && leader && !(verdict?.writes === 'unknown' && leader.isOutOfReach)
+  const hasAllMembers = healthy >= wanted && leader && !(verdict?.writes === 'unknown' && leader.isOutOfReach)
   return {
-    phase: wanted === 0 ? 'Stopped' : !serves ? 'Unavailable' : isWhole ? 'Healthy' : 'Degraded',
+    phase: wanted === 0 ? 'Stopped' : !serves ? 'Unavailable' : hasAllMembers ? 'Healthy' : 'Degraded',
     currentPrimary: leader?.name ?? null,
     targetPrimary: step.kind === 'switchover' ? step.to : (leader?.name ?? null),
     readyInstances: healthy,
@@ -200,7 +203,7 @@ export function endOfWrites(facts: Pick<MemberFacts, 'verdict'>, previous: JsonO
   return wasTrue && now.status !== 'True' ? { conditions: withConditions(previous, [now], nowIso) } : {}
 }
 
-/** The part of the status that needs no manifest. */
+/** Builds the part of the status that describes the running members. It needs no manifest. */
 export function membersStatus(
   facts: MemberFacts & HealthFacts,
   pods: number,
@@ -217,12 +220,12 @@ export function membersStatus(
 }
 
 const HIBERNATED = 'the cluster is hibernated, and takes no connections'
-const PROTECTED = 'the object was deleted, and the cluster goes with it as soon as'
+const DELETION_PENDING = 'the object was deleted, and the cluster goes with it as soon as'
 
 type ActivityFacts = Pick<StatusFacts, 'step' | 'poolers' | 'poolerRollout' | 'manifest' | 'slowQuery'>
 
 /** Describes what is under way, or returns `null` if the cluster matches its manifest. */
-function waitsFor(facts: ActivityFacts): string | null {
+function activityText(facts: ActivityFacts): string | null {
   const activity = activityOf(facts)
   return activity && stepText(activity)
 }
@@ -237,37 +240,42 @@ function activityOf({
   if (step.kind !== 'nothing') return step
   if (poolerRollout) return poolerRollout
   const wanted = manifest.spec.instances === 0 ? 0 : (manifest.spec.pooler?.instances ?? 0)
-  const short = poolers.find(({ readyInstances }) => readyInstances < wanted)
-  if (!short) return slowQuery?.wait ?? null
+  const unreadyPooler = poolers.find(({ readyInstances }) => readyInstances < wanted)
+  if (!unreadyPooler) return slowQuery?.wait ?? null
   return {
     kind: 'wait',
-    reason: `${short.readyInstances} of ${wanted} pods of ${short.name} are ready`,
+    reason: `${unreadyPooler.readyInstances} of ${wanted} pods of ${unreadyPooler.name} are ready`,
     isForPods: true,
   }
 }
 
-interface Before {
+interface EarlierStatus {
   readonly generation: number
   readonly previous: JsonObject
 }
 
 /** Builds the status for an invalid manifest. The cluster itself stays as it is. */
-export function invalidStatus(before: Before, problems: readonly FieldProblem[], nowIso: string): JsonObject {
+export function invalidStatus(before: EarlierStatus, problems: readonly FieldProblem[], nowIso: string): JsonObject {
   const reason = problems.map(({ key, message }) => `${key} ${message}`).join('; ')
   return { ...failedStatus(before, reason, nowIso), PostgresClusterStatus: 'Invalid' }
 }
 
 /** Builds the status for a reconcile that has ended early. The fields about the members stay. */
-export function failedStatus(before: Before, reason: string, nowIso: string): JsonObject {
+export function failedStatus(before: EarlierStatus, reason: string, nowIso: string): JsonObject {
   return earlyStatus(before, true, reason, nowIso)
 }
 
 /** Builds the status for a change that has to wait before it reaches the pods. */
-export function waitingStatus(before: Before, wait: Wait, nowIso: string): JsonObject {
+export function waitingStatus(before: EarlierStatus, wait: Wait, nowIso: string): JsonObject {
   return earlyStatus(before, false, stepText(wait), nowIso)
 }
 
-function earlyStatus({ generation, previous }: Before, hasFailed: boolean, reason: string, nowIso: string): JsonObject {
+function earlyStatus(
+  { generation, previous }: EarlierStatus,
+  hasFailed: boolean,
+  reason: string,
+  nowIso: string,
+): JsonObject {
   const changed = [
     condition('Ready', false, reason),
     condition('Reconciled', !hasFailed, hasFailed ? reason : NO_FAILURE),
@@ -346,11 +354,11 @@ function condition(type: string, isTrue: boolean, message: string): Condition {
 /** The conditions keep their order, because a different order would count as a change of the status. */
 function withConditions(previous: JsonObject, changed: readonly Condition[], nowIso: string): readonly Json[] {
   const byType = new Map(listAt(previous, 'conditions').map((one) => [textAt(one, 'type'), one]))
-  for (const now of changed) byType.set(now.type, withTime(now, previous['conditions'], nowIso))
+  for (const now of changed) byType.set(now.type, withTransitionTime(now, previous['conditions'], nowIso))
   return [...byType.values()]
 }
 
-function withTime(now: Condition, previous: Json | undefined, nowIso: string): JsonObject {
+function withTransitionTime(now: Condition, previous: Json | undefined, nowIso: string): JsonObject {
   const before = (Array.isArray(previous) ? (previous as readonly JsonObject[]) : []).find(
     ({ type }) => type === now.type,
   )

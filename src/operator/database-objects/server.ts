@@ -40,11 +40,11 @@ export interface Order {
 export async function provideDatabase(access: Access, order: Order): Promise<Provisioning> {
   const work = new Provisioning()
   const passwords = await onPrimary(access, async (client) => {
-    const poolerUser = await claim(client, order, work)
+    const poolerUser = await createRolesAndDatabase(client, order, work)
     const { database } = order.request
-    // A new database is furnished before its users get passwords, so the team cannot interfere with the superuser's work.
+    // A new database gets its schemas and extensions before its users get passwords, so the team cannot interfere with the superuser's work.
     await work.attempt(`database ${database.name}`, () =>
-      inDatabase(access, database.name, (inside) => furnish(inside, order.request, poolerUser, work)),
+      inDatabase(access, database.name, (inside) => createContents(inside, order.request, poolerUser, work)),
     )
     const wanted = await order.keepSecrets()
     const roles = await readRoles(client)
@@ -62,7 +62,10 @@ export async function provideDatabase(access: Access, order: Order): Promise<Pro
   return work
 }
 
-/** @throws `NotYet` if the primary cannot be reached before or after `work`, whose failures then only follow from that */
+/**
+ * Runs `work` in a session on the primary.
+ * @throws `NotYet` if the primary cannot be reached before or after `work`. The failures of `work` then only follow from that, and are not reported
+ */
 async function onPrimary<T>(access: Access, work: (client: Client) => Promise<T>): Promise<T> {
   const outcome = await inDatabase(access, 'postgres', async (client) => {
     if ((await client.query('SELECT WHERE pg_is_in_recovery()')).rows.length > 0) throw new Error('it is in recovery')
@@ -78,10 +81,14 @@ async function onPrimary<T>(access: Access, work: (client: Client) => Promise<T>
 }
 
 /**
- * Creates the roles and the database, unless one of them belongs to another.
+ * Creates the roles and the database, unless one of them already exists and belongs to someone else.
  * @returns the pooler's user, if the cluster has one
  */
-async function claim(client: Client, { request, spec, onCreation }: Order, work: Provisioning): Promise<string | null> {
+async function createRolesAndDatabase(
+  client: Client,
+  { request, spec, onCreation }: Order,
+  work: Provisioning,
+): Promise<string | null> {
   const facts = await serverFacts(client, await readRoles(client))
   const collision = collisionOf(request, spec, facts) ?? whyFull(request, facts)
   if (collision !== null) throw new Error(collision)
@@ -99,7 +106,7 @@ async function claim(client: Client, { request, spec, onCreation }: Order, work:
   return poolerUser
 }
 
-async function furnish(
+async function createContents(
   client: Client,
   { database }: DatabaseRequest,
   poolerUser: string | null,

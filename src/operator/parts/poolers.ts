@@ -17,7 +17,7 @@ export interface KeptPoolers {
   readonly failures: readonly string[]
 }
 
-/** Makes the poolers that the manifest wants, and removes the others. */
+/** Creates or updates the connection poolers (PgBouncer Deployments) that the manifest wants, and removes the others. */
 export async function keepPoolers(
   scope: Omit<ReconcileScope, 'clock' | 'log'>,
   applied: AppliedPasswords | null,
@@ -66,9 +66,9 @@ export async function poolerPods(
 }
 
 /**
- * Adopts a Deployment that has this pooler's label but no cluster label. A merge patch first replaces its containers with a minimal one and removes
- * its service account, because a server-side apply would keep the old ones. The minimal container has the readiness probe, so that a pod of this
- * intermediate template does not replace one that works.
+ * Adopts a Deployment from another operator, which has this pooler's label but no cluster label. A merge patch first replaces its containers with a
+ * minimal one and removes its service account, because a server-side apply would keep the old ones. The minimal container has the readiness probe, so
+ * that a pod of this intermediate template does not replace one that works.
  * @returns what went wrong
  */
 async function takeOver(

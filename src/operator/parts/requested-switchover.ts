@@ -18,7 +18,8 @@ import type { ScopeByName } from './reconcile-scope.ts'
 const TEXT_MAX = 500
 
 /**
- * Hands the request of `kubectl matriarch promote` to the agents, which judge it.
+ * `kubectl matriarch promote` requests a switchover by an annotation of the `postgresql` object. This hands the request to the agents, which judge
+ * it, and replaces the annotation by their answer.
  * @returns whether there was a request, in which case `seen` is stale
  */
 export async function answerSwitchover(

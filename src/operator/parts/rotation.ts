@@ -34,6 +34,7 @@ export async function rotatePasswords(
       },
     )
     if (trouble !== null) return failed(trouble)
+    // A change without `username` only schedules the next rotation.
     if (!change.username) continue
     log.info(`${manifest.namespace}/${manifest.name}: the Secret of ${user} has a new password`)
     return done(true)

@@ -1,4 +1,8 @@
-/** Asks Kubernetes whether a pod of a template could run, before the StatefulSet gets that template and again before a working pod is deleted. */
+/**
+ * A pod that the operator deletes is gone even if its replacement cannot run. So this file asks Kubernetes whether a pod of the new template could
+ * run, before the StatefulSet gets that template and again before a working pod is deleted. It uses dry runs, looks for the objects that the template
+ * refers to, and starts "trial pods", which test the new images, requests and placement on real nodes.
+ */
 import { createHash } from 'node:crypto'
 import { isDeepStrictEqual } from 'node:util'
 import type { JsonObject } from '../../cluster/text/json.ts'
@@ -29,7 +33,7 @@ export interface Finding {
 }
 
 export const NOTHING_FOUND: Finding = { obstacle: null, unchecked: [] }
-const found = (obstacle: Finding['obstacle']): Finding => ({ obstacle, unchecked: [] })
+const blockedBy = (obstacle: Finding['obstacle']): Finding => ({ obstacle, unchecked: [] })
 const unchecked = (what: string): Finding => ({ obstacle: null, unchecked: [what] })
 
 /** Returns the first obstacle, and all checks that could not be made. */
@@ -68,7 +72,7 @@ export async function checkAdmission(scope: Scope, set: JsonObject, exchange: Ex
   const { reason } = outcome
   if (lacksPermission(outcome)) return unchecked(`admission and quotas: ${reason}`)
   const fits = isAboutQuota(reason) && !(exchange && exceedsQuota(reason, exchange.successors, exchange.old))
-  return fits ? NOTHING_FOUND : found(`${NOT_CREATED}: ${reason}`)
+  return fits ? NOTHING_FOUND : blockedBy(`${NOT_CREATED}: ${reason}`)
 }
 
 /** Creates a claim in a dry run. The StatefulSet makes a new claim only after the old pod has gone. */
@@ -77,7 +81,7 @@ export async function checkClaim({ api, manifest, budget }: Scope, template: Jso
   if (!('reason' in outcome)) return NOTHING_FOUND
   return lacksPermission(outcome)
     ? unchecked(`the new claims: ${outcome.reason}`)
-    : found(`${NOT_CREATED}: ${outcome.reason}`)
+    : blockedBy(`${NOT_CREATED}: ${outcome.reason}`)
 }
 
 export async function checkReferences({ api, manifest, budget }: Scope, set: JsonObject): Promise<Finding> {
@@ -85,13 +89,13 @@ export async function checkReferences({ api, manifest, budget }: Scope, set: Jso
   const findings = needsOf(template).map(async (need): Promise<Finding> => {
     const reference = { apiVersion: 'v1', kind: need.kind, namespace: manifest.namespace, name: need.name }
     const outcome = await api.get(reference, budget)
-    if ('reason' in outcome) return (outcome.kind === 'refused' ? unchecked : found)(troubleOf(reference, outcome))
+    if ('reason' in outcome) return (outcome.kind === 'refused' ? unchecked : blockedBy)(troubleOf(reference, outcome))
     const object = outcome.kind === 'done' ? outcome.object : null
     const unmet = whyUnmet(need, object)
     if (unmet === null) return NOTHING_FOUND
     return mayComeWithPod(template, need, object)
       ? unchecked(`${unmet}, but the Secrets Store CSI driver may provide it`)
-      : found(`${NOT_STARTED}: ${unmet}`)
+      : blockedBy(`${NOT_STARTED}: ${unmet}`)
   })
   return combined(await Promise.all(findings))
 }
@@ -148,6 +152,7 @@ export async function keepTrials(scope: Scope, template: JsonObject | null): Pro
   return trials
 }
 
+/** `here` goes to a member's node, `anywhere` tries only the images, and `elsewhere` has the full size and may go to any node. */
 const PLACES = ['here', 'anywhere', 'elsewhere'] as const
 
 /** Deletes the trial pods of a change that has been applied or reverted. A failure is tried again by the next reconcile. */
@@ -186,9 +191,9 @@ export async function checkOnNodes(
       case 'unknown':
         return unchecked(`nodes and images: the trial pod gave no answer: ${verdict.reason}`)
       case 'pending':
-        return found({ kind: 'wait', reason: `a trial pod tests the new template: ${verdict.reason}` })
+        return blockedBy({ kind: 'wait', reason: `a trial pod tests the new template: ${verdict.reason}` })
       case 'refused':
-        return found(`${NOT_STARTED}: ${verdict.reason}`)
+        return blockedBy(`${NOT_STARTED}: ${verdict.reason}`)
     }
   }
 }

@@ -11,7 +11,7 @@ export async function baseBackup(
   backup: BaseBackup,
 ): Promise<string | null> {
   const { krbsrvname } = context.config().postgresql
-  let lastWord = ''
+  let lastError = ''
   const { code, failure, outage } = await runSourceTool(context, {
     ...backup,
     name: 'pg_basebackup',
@@ -21,12 +21,12 @@ export async function baseBackup(
     onErrorLine(line) {
       if (backup.onErrorLine?.(line)) return true
       // After the WAL stream has filled the disk, the last message of pg_basebackup says only that a child has exited.
-      if (!saysDiskIsFull(lastWord)) lastWord = complaintOf(lastWord, line)
+      if (!saysDiskIsFull(lastError)) lastError = complaintOf(lastError, line)
       return false
     },
   })
   if (code === 0) return null
-  return outage ?? `pg_basebackup ${failure ?? `exited with code=${code}`}${lastWord && `: ${lastWord}`}`
+  return outage ?? `pg_basebackup ${failure ?? `exited with code=${code}`}${lastError && `: ${lastError}`}`
 }
 
 /**

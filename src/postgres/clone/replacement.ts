@@ -50,8 +50,8 @@ export class Replacement {
    * The old data may be deleted only on the evidence of a server query that was made after this time; `null`: no old data are waiting to be deleted.
    */
   #oldDataWaitSince: Instant | null
-  #refusalEnds: Instant | null = null
-  /** Replaced data of which it is settled that the leader may lack their commits. */
+  #refusalShownUntil: Instant | null = null
+  /** The paths of replaced data that may have commits which the leader lacks. The leader is not asked about them again. */
   readonly #aheadOfLeader = new Set<string>()
 
   constructor(parts: Parts) {
@@ -62,18 +62,18 @@ export class Replacement {
   /** Decides whether the old data are set aside or overwritten, or whether the copy is refused. */
   async fate(request: ReplacementRequest, signal: AbortSignal): Promise<OldDataFate> {
     const { clock, log, problems } = this.#parts
-    const failures = await this.#askNumber(request, CHECKSUM_FAILURES, signal)
+    const failures = await this.#queryNumber(request, CHECKSUM_FAILURES, signal)
     if (failures > 0)
       log.warning(`The source has had ${failures} checksum failures: this member may have the only intact pages`)
-    const fate = await this.#decide(request, signal)
+    const fate = await this.#decideFate(request, signal)
     if (fate.kind === 'refused' && !signal.aborted) {
       problems.report('cannot_copy', `no new copy was made, and its data are unchanged: ${fate.reason}`)
-      this.#refusalEnds = later(clock.now(), REFUSAL_SHOWN_MS)
+      this.#refusalShownUntil = later(clock.now(), REFUSAL_SHOWN_MS)
     }
     return fate
   }
 
-  async #decide(request: ReplacementRequest, signal: AbortSignal): Promise<OldDataFate> {
+  async #decideFate(request: ReplacementRequest, signal: AbortSignal): Promise<OldDataFate> {
     const { config, dataDirectory, log, note } = this.#parts
     if ((await dataDirectory.look()).kind !== 'present') return { kind: 'overwritten' }
     const own = await dataDirectory.systemIdentifier(signal)
@@ -81,6 +81,7 @@ export class Replacement {
     const marker = await note().marker()
     const marked = marker?.work.kind === 'copy' ? await examineMarked(dataDirectory.path, marker, false) : null
     const [method = 'basebackup'] = methodNames(config(), request)
+    // `worth` says what losing the old data would cost, and `obstacle` why there is no room to keep them during the copy.
     const worth = worthOf({
       isUnfinishedCopy: marked !== null && (marked.content !== 'database' || marked.origin === 'marked'),
       own,
@@ -89,7 +90,7 @@ export class Replacement {
       isInputOfMethod: keepsData(methodSection(config(), method)),
     })
     if (worth === 'disposable') return { kind: 'overwritten' }
-    const obstacle = await whyNotKept(dataDirectory.path, await this.#askNumber(request, SIZE, signal), signal)
+    const obstacle = await whyNotKept(dataDirectory.path, await this.#queryNumber(request, SIZE, signal), signal)
     const fate = fateByRoom(worth, obstacle)
     if (obstacle === null || fate.kind === 'refused') return fate
     log.warning(`The old data cannot be kept during the copy: ${obstacle}`)
@@ -98,11 +99,11 @@ export class Replacement {
   }
 
   /** Runs a query on the source of the copy. @returns its column `n`, or 0 if the source gives no answer */
-  async #askNumber({ source }: CopyRequest, sql: string, signal: AbortSignal): Promise<number> {
+  async #queryNumber({ source }: CopyRequest, sql: string, signal: AbortSignal): Promise<number> {
     return Number((await askUpstream(this.#parts, source, { sql }, signal))?.[0]?.['n'] ?? 0)
   }
 
-  async #identify(source: Upstream | null, signal: AbortSignal): Promise<SqlRow | null> {
+  async #identifySystem(source: Upstream | null, signal: AbortSignal): Promise<SqlRow | null> {
     const config = this.#parts.config()
     const keywords = upstreamKeywords(source, config.postgresql.replication, config)
     if (!keywords) return null
@@ -112,12 +113,12 @@ export class Replacement {
   }
 
   async #sourceIdentifier({ source }: CopyRequest, signal: AbortSignal): Promise<string | null> {
-    const found = String((await this.#identify(source, signal))?.['systemid'])
+    const found = String((await this.#identifySystem(source, signal))?.['systemid'])
     return isSystemIdentifier(found) ? found : null
   }
 
   async #positionOf(server: Upstream, signal: AbortSignal): Promise<LeaderPosition | null> {
-    const row = await this.#identify(server, signal)
+    const row = await this.#identifySystem(server, signal)
     const [timeline, lsn] = [parseTimeline(Number(row?.['timeline'])), parseLsn(String(row?.['xlogpos']))]
     return timeline === null || lsn === null ? null : { timeline, lsn }
   }
@@ -179,10 +180,10 @@ export class Replacement {
   /** @returns false: some replaced data stay, because the leader lacks their WAL or does not answer */
   async deleteOldData(because: string, signal: AbortSignal, deletion: Deletion = {}): Promise<boolean> {
     const { dataDirectory, log, problems } = this.#parts
-    const [covered, spared]: [string[], string[]] = [[], []]
+    const [deletable, spared]: [string[], string[]] = [[], []]
     for (const { path, suffix } of await oldDirectories(dataDirectory.path)) {
       const answer = suffix.startsWith('.replaced') ? await this.#leaderHasWalOf(path, signal) : 'yes'
-      if (answer === 'yes') covered.push(path)
+      if (answer === 'yes') deletable.push(path)
       else spared.push(path)
       if (answer === 'no') this.#aheadOfLeader.add(path)
     }
@@ -191,14 +192,17 @@ export class Replacement {
       kept &&
       `its data from before the last copy stay in ${kept}, and may have commits that the present leader lacks. Delete them if the primary lacks no rows`
     if (problems.report('old_data_kept', text ?? null)) log.warning(`This member keeps old data: ${text}`)
-    await deleteReplacedData(dataDirectory.path, log, because, { ...deletion, only: covered }).catch((error: unknown) =>
-      log.error(`The old data could not be removed: ${errorText(error)}`),
+    await deleteReplacedData(dataDirectory.path, log, because, { ...deletion, only: deletable }).catch(
+      (error: unknown) => log.error(`The old data could not be removed: ${errorText(error)}`),
     )
     return spared.length === 0
   }
 
-  /** Data that were to be `replaced` are kept for good if the leader's position cannot be noted in them. */
-  async #notePosition(leader: Upstream | null, signal: AbortSignal): Promise<'replaced' | 'kept'> {
+  /**
+   * Records in the old data how much WAL the leader has now, so that a later leader can be checked against it before they are deleted. If that fails,
+   * they are `kept` for good.
+   */
+  async #recordLeaderPosition(leader: Upstream | null, signal: AbortSignal): Promise<'replaced' | 'kept'> {
     const position = leader && (await this.#positionOf(leader, signal))
     if (leader && !position) return 'kept'
     return noteLeaderPosition(this.#parts.dataDirectory.path, position).then(
@@ -211,7 +215,7 @@ export class Replacement {
     const { clock, dataDirectory, log, note, problems, server } = this.#parts
     if (server.isAlive()) throw new Error('the old data cannot be set aside: PostgreSQL is still running')
     await dataDirectory.beforeSlotsAreLost()
-    const kind = wanted === 'kept' ? wanted : await this.#notePosition(leader, signal)
+    const kind = wanted === 'kept' ? wanted : await this.#recordLeaderPosition(leader, signal)
     this.#oldDataWaitSince = clock.now()
     const moved = await setDataAside(dataDirectory.path, kind, clock.wallMs(), log).catch((error: unknown) => {
       const text = `no copy is made: the old data cannot be set aside: ${errorText(error)}`
@@ -232,8 +236,8 @@ export class Replacement {
    */
   async notice(seen: Observation | null, streams: boolean, former: FormerData | null = null): Promise<void> {
     const { clock, problems, server } = this.#parts
-    if (this.#refusalEnds !== null && clock.now() >= this.#refusalEnds) {
-      this.#refusalEnds = null
+    if (this.#refusalShownUntil !== null && clock.now() >= this.#refusalShownUntil) {
+      this.#refusalShownUntil = null
       if (server.isAlive()) problems.report('cannot_copy', null)
     }
     if (this.#oldDataWaitSince === null || !seen || seen.at <= this.#oldDataWaitSince) return

@@ -29,6 +29,7 @@ export function newConfigurationState(): ConfigurationState {
 
 /** What goes into PostgreSQL's files besides the user's configuration, and what the agent knows of those files and of the server. It does no I/O. */
 class State {
+  /** Whether the agent manages the files as usual, has inherited them from an earlier agent, has postponed a step, or is in a custom bootstrap. */
   phase: Phase = { name: 'managed' }
   /** The parameters that the server runs with or will start with; `null` before they were computed. */
   effective: WantedParameters | null = null
@@ -124,6 +125,7 @@ class State {
     this.live = null
   }
 
+  /** A standby must start with limits such as `max_connections` at least as high as its control file has them, even if lower ones are configured. */
   raiseLimits(raised: PendingRestart): void {
     this.#raisedLimits = raised
   }
@@ -144,7 +146,10 @@ class State {
 
   // -- the running server
 
-  /** @param written the settings that a server from before this agent has from the agent's file or from its command line */
+  /**
+   * Takes over a server that was running before this agent started.
+   * @param written the settings that this server has from the agent's file or from its command line
+   */
   joinServer(written: Parameters, isReadElsewhere: boolean): void {
     this.written = written
     this.isReadElsewhere = isReadElsewhere

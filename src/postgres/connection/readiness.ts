@@ -12,7 +12,7 @@ export type Readiness = 'accepting' | 'rejecting' | 'no-response'
  * The statuses in `postmaster.pid` of a server that accepts no connections yet. During a restart after the crash of a backend the status stays
  * `ready`.
  */
-const NOT_YET: readonly string[] = ['starting', 'standby']
+const NOT_READY_STATUSES: readonly string[] = ['starting', 'standby']
 
 /** Whether postmaster.pid shows that the server accepts no connections yet. */
 export function isNotThereYet(file: PostmasterFile | null, state: InstanceState): boolean {
@@ -20,7 +20,7 @@ export function isNotThereYet(file: PostmasterFile | null, state: InstanceState)
   // starting.
   if (!file) return isStarting(state)
   // The postmaster writes its status only some moments after it has created its sockets.
-  return file.status === '' || NOT_YET.includes(file.status)
+  return file.status === '' || NOT_READY_STATUSES.includes(file.status)
 }
 
 /** `cannot_connect_now`: starting, shutting down, recovering. */

@@ -13,7 +13,7 @@ export interface RecoveryFacts {
   /** The signal file in the data directory. If there are both, `standby` wins, as it does in PostgreSQL. */
   readonly signal: 'standby' | 'recovery' | null
   readonly hasTarget: boolean
-  /** This postmaster was in a manual recovery at the last look. */
+  /** This postmaster was in a manual recovery when it was last checked. */
   readonly wasManual: boolean
   /** PostgreSQL has paused replay, as it does at the target. */
   readonly isReplayPaused: boolean

@@ -70,7 +70,10 @@ export interface MarkedFacts {
   /** What the data directory contains, including its tablespaces and a linked WAL directory. `fragments`: there are files, but no control file. */
   readonly content: 'nothing' | 'fragments' | 'database'
   readonly origin: Origin
-  /** The result of `judgeInterruption`; `null`: the unfinished work was no rewind. */
+  /**
+   * What an interrupted pg_rewind has left: `untouched` data, data that a second run can finish (`resumable`), or data that it cannot (`lost`). It is
+   * `null` if the unfinished work was no rewind.
+   */
   readonly rewind: 'untouched' | 'resumable' | 'lost' | null
   /**
    * Where new data could come from now: from a `leader`, from a `backup`, or from nowhere (`none`). `hands off`: nothing may be replaced, as in a
@@ -82,7 +85,7 @@ export interface MarkedFacts {
 }
 
 export interface StartVerdict {
-  /** Only `forget the marker` permits a start. */
+  /** Only `forget the marker` permits a start. `leave` keeps both the data and the marker as they are. */
   readonly step: 'forget the marker' | 'rewind again' | 'move aside' | 'delete' | 'leave'
   readonly because: string
 }
@@ -96,8 +99,8 @@ export function startVerdict(facts: MarkedFacts): StartVerdict {
   if (rewind !== null) return { step: afterRewind(facts), because: 'pg_rewind was cut off while it was changing it' }
   if (content === 'nothing') return { step: 'forget the marker', because: 'the unfinished work has left nothing' }
   if (facts.writer === 'setup') {
-    const isOwn = origin === 'marked' && facts.replacements !== 'hands off'
-    return { step: isOwn ? 'move aside' : 'leave', because: 'its bootstrap did not finish' }
+    const mayMoveAside = origin === 'marked' && facts.replacements !== 'hands off'
+    return { step: mayMoveAside ? 'move aside' : 'leave', because: 'its bootstrap did not finish' }
   }
   const disposal = content === 'database' ? 'move aside' : 'delete'
   return { step: isDispensable(facts) ? disposal : 'leave', because: 'it was never finished' }

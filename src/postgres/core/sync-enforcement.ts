@@ -28,14 +28,14 @@ const IN_RELOAD: readonly string[] = ['', 'SyncRep', 'SyncRepLock']
  * connections. The postmaster signals its children one by one, so a session can show the new standby names before the checkpointer has the signal.
  * A postmaster that sleeps again has signalled them all.
  */
-const SIGNAL_MS = 100
+const SIGNAL_ARRIVED_MS = 100
 /**
  * The least time from the first sight of new standby names until an idle checkpointer proves that they are enforced. A session that handles an
  * earlier reload can read the new file, and show the names, just before the agent signals the postmaster.
  */
-const WRITE_MS = 10
+const MIN_PROOF_MS = 10
 
-const UNKNOWN_PAST = { since: LONG_AGO, doubt: 'unproven' } as const
+const UNWATCHED_CHECKPOINTER = { since: LONG_AGO, doubt: 'unproven' } as const
 
 /** The state is `S` for a sleeping process. A process that is stopped or waits for a CPU has another state, but keeps its last wait event. */
 type ProcessLookup = (pid: number) => { readonly state: string; readonly parent: number } | null
@@ -95,17 +95,18 @@ export class SyncEnforcement {
     if (known?.checkpointer === checkpointer && known.hasNames === hasNames && !this.#wereEmptied) return known
     this.#wereEmptied = false
     const hasChanged = known?.checkpointer === checkpointer
-    const start = hasChanged ? ({ since: now, doubt: 'reload pending' } as const) : UNKNOWN_PAST
+    const start = hasChanged ? ({ since: now, doubt: 'reload pending' } as const) : UNWATCHED_CHECKPOINTER
     this.#evidence = { checkpointer, hasNames, signalledAt: null, outsideReloadAt: null, ...start }
     return this.#evidence
   }
 
+  /** Whether this observation proves that the flag agrees with the names, by an idle checkpointer or by a commit that waits. */
   #isProven(evidence: Evidence, seen: Observation, now: Instant): boolean {
     const { checkpointerWait, serverTime = null, newestWaitingCommit } = seen.activity ?? {}
     const checkpointer = evidence.checkpointer === null ? null : this.#process(evidence.checkpointer)
     const isIdle = IDLE.includes(checkpointerWait ?? '') && checkpointer?.state === 'S'
     const isSignalled = evidence.signalledAt !== null && seen.at >= evidence.signalledAt
-    if (isIdle && elapsedMs(evidence.since, seen.at) >= (isSignalled ? WRITE_MS : SIGNAL_MS)) return true
+    if (isIdle && elapsedMs(evidence.since, seen.at) >= (isSignalled ? MIN_PROOF_MS : SIGNAL_ARRIVED_MS)) return true
     if (checkpointer && this.#process(checkpointer.parent)?.state === 'S') evidence.signalledAt ??= now
     if (!evidence.hasNames) return false
     if (evidence.checkpointer === null) return seen.commitsWaitFor === 'standby'

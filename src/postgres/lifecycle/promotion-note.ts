@@ -5,21 +5,21 @@ import { readText } from '../files.ts'
 import { identityText, type ProcessIdentity } from '../processes/process-table.ts'
 
 /**
- * Records for the next agent that the server was told to promote. PostgreSQL does not show a promotion that is under way, and it cannot be
- * taken back. The note applies to this one postmaster only, so it need not survive a power loss and may be left behind.
+ * Records for the next agent that the server was told to promote. PostgreSQL does not show a promotion that is under way, and it cannot be taken
+ * back. The marker applies to this one postmaster only, so it need not survive a power loss and may be left behind.
  */
 export async function notePromotion(dataDir: string, postmaster: ProcessIdentity, mode: number): Promise<void> {
-  await writeFile(noteIn(dataDir), `${identityText(postmaster)}\n`, { mode })
+  await writeFile(markerIn(dataDir), `${identityText(postmaster)}\n`, { mode })
 }
 
 export async function forgetPromotion(dataDir: string): Promise<void> {
-  await rm(noteIn(dataDir), { force: true })
+  await rm(markerIn(dataDir), { force: true })
 }
 
 export async function wasToldToPromote(dataDir: string, postmaster: ProcessIdentity): Promise<boolean> {
-  return (await readText(noteIn(dataDir))) === `${identityText(postmaster)}\n`
+  return (await readText(markerIn(dataDir))) === `${identityText(postmaster)}\n`
 }
 
-function noteIn(dataDir: string): string {
+function markerIn(dataDir: string): string {
   return join(dataDir, 'matriarch.promotion')
 }

@@ -98,11 +98,11 @@ export function sampleStop(
   const sending = processesOfKind('walsender', all)
   const senders = sending.map((one) => known.senders.find(({ pid }) => pid === one.pid) ?? unknownSender(one))
   const archiver = processesOfKind('archiver', all)[0]?.title.replace(/^.*: (?=archiver)/, '') ?? null
-  const sample = (phase: StopPhase, ...marks: readonly unknown[]): StopSample => ({
+  const sample = (phase: StopPhase, ...progressSigns: readonly unknown[]): StopSample => ({
     phase,
     senders,
     archiver,
-    progress: JSON.stringify([phase, marks]),
+    progress: JSON.stringify([phase, progressSigns]),
   })
   if (!known.hasBegun) return sample('signal')
   const sent = sending.map(({ pid, title }) => [title, pages(pid, 'rchar')])

@@ -41,7 +41,7 @@ export async function stopServer(
   let hookCall: Promise<boolean> = Promise.resolve(false)
   const hooked: RequestWithSafePoint = {
     ...request,
-    onSafePoint: once(parts, request.onSafePoint),
+    onSafePoint: safePointOnce(parts, request.onSafePoint),
     ...(checkpointHook ? { onShutdownCheckpoint: (positions) => (hookCall = checkpointHook(positions)) } : {}),
   }
   const end = await shutDown(parts, hooked, signal, isCalledOff)
@@ -66,14 +66,14 @@ export async function stopServer(
 }
 
 type RequestWithSafePoint = StopRequest & { readonly onSafePoint: () => Promise<void> }
-type ShutDown = 'was-not-running' | 'signalled' | 'failed' | 'called off'
+type ShutdownOutcome = 'was-not-running' | 'signalled' | 'failed' | 'called off'
 
 async function shutDown(
   parts: LifecycleParts,
   request: RequestWithSafePoint,
   signal: AbortSignal,
   isCalledOff?: () => Promise<boolean>,
-): Promise<ShutDown> {
+): Promise<ShutdownOutcome> {
   const { server, config, log, sql } = parts
   const postmaster = server.current()
   if (!postmaster) {
@@ -81,7 +81,7 @@ async function shutDown(
     return 'was-not-running'
   }
   // A server that seems to hang gets short time limits in all further steps.
-  const isSuspect = request.seemsHung === true || (await checkpointHangs(parts, postmaster, request, signal))
+  const isSuspect = request.seemsHung === true || (await checkpointBeforeStop(parts, postmaster, request, signal))
   if (isCalledOff && (await isCalledOff())) return 'called off'
   if (!request.forRestart) server.enters('stopping')
   const { beforeStop } = config().postgresql
@@ -129,8 +129,8 @@ export function firstOf<T>(
   })
 }
 
-/** Runs the CHECKPOINT that keeps the shutdown itself short. @returns whether it was given up */
-async function checkpointHangs(
+/** Runs the CHECKPOINT that keeps the shutdown itself short. @returns whether it hung, and was given up */
+async function checkpointBeforeStop(
   parts: LifecycleParts,
   postmaster: Postmaster,
   request: StopRequest,
@@ -148,28 +148,31 @@ async function checkpointHangs(
   return outcome === null || outcome === 'stalled'
 }
 
-/** Watches the shutdown to its end. @returns false: the wait was aborted, or the server cannot be ended */
-async function awaitShutdown(step: Step, before: Pick<WatchedStop, 'senders' | 'isSuspect'>): Promise<boolean> {
-  const { parts, postmaster, request, signal } = step
+/**
+ * Watches the shutdown to its end. The watch may cut it short: `skip-rest` asks for an immediate shutdown, and `kill` for a kill.
+ * @returns false if the wait was aborted, or the server cannot be ended
+ */
+async function awaitShutdown(shutdown: Shutdown, before: Pick<WatchedStop, 'senders' | 'isSuspect'>): Promise<boolean> {
+  const { parts, postmaster, request, signal } = shutdown
   const { sql, server, log } = parts
-  if (request.mode === 'immediate') return endsOrIsKilled(step, before.isSuspect)
+  if (request.mode === 'immediate') return awaitExitOrKill(shutdown, before.isSuspect)
   // A smart shutdown waits for every client, including the agent's own sessions.
   if (request.mode === 'smart') sql.close()
   let hasBegun = false
   const processes = stoppingProcesses(postmaster)
-  const toTheEnd = async (limited: Step): Promise<'ended' | 'wait'> => {
-    hasBegun = await shutdownBegins(limited)
+  const toTheEnd = async (limited: Shutdown): Promise<'ended' | 'wait'> => {
+    hasBegun = await awaitShutdownBegin(limited)
     if (hasBegun) {
       // A PostgreSQL that another program started with systemd's notify socket may have told systemd that the service stops. This tells systemd that
       // it still runs.
       parts.notify('READY=1')
-      await clientsLeave(limited, processes)
-      await shutdownCheckpoint(limited)
+      await awaitSafePoint(limited, processes)
+      await awaitShutdownCheckpoint(limited)
     }
     return (await server.waitForEnd(postmaster, limited.signal)) ? 'ended' : 'wait'
   }
   const outcome = await firstOf<'ended' | 'wait' | 'skip-rest' | 'kill'>(parts, request.limitMs, signal, (limited) => [
-    toTheEnd({ ...step, signal: limited }),
+    toTheEnd({ ...shutdown, signal: limited }),
     watchStop(parts, { postmaster, request, ...before, processes, hasBegun: () => hasBegun }, limited),
   ])
   if (outcome === 'ended' || !isRunning(parts, postmaster)) return true
@@ -178,10 +181,10 @@ async function awaitShutdown(step: Step, before: Pick<WatchedStop, 'senders' | '
   if (outcome !== 'skip-rest')
     log.warning('PostgreSQL has not shut down in time, so the agent switches to an immediate shutdown.')
   signalProcess(postmaster.pid, 'SIGQUIT')
-  return endsOrIsKilled(step, before.isSuspect)
+  return awaitExitOrKill(shutdown, before.isSuspect)
 }
 
-interface Step {
+interface Shutdown {
   readonly parts: LifecycleParts
   readonly postmaster: Postmaster
   readonly request: RequestWithSafePoint
@@ -189,7 +192,7 @@ interface Step {
 }
 
 /** Waits until the postmaster has reacted to the signal. From then on it refuses new connections. */
-async function shutdownBegins({ parts, postmaster, signal }: Step): Promise<boolean> {
+async function awaitShutdownBegin({ parts, postmaster, signal }: Shutdown): Promise<boolean> {
   const { clock, server } = parts
   while (!signal.aborted) {
     if (!isRunning(parts, postmaster)) return false
@@ -200,8 +203,8 @@ async function shutdownBegins({ parts, postmaster, signal }: Step): Promise<bool
 }
 
 /** Waits for the safe point, from which no client can write because no user session is left. */
-async function clientsLeave(
-  { parts, postmaster, request, signal }: Step,
+async function awaitSafePoint(
+  { parts, postmaster, request, signal }: Shutdown,
   processes: WatchedStop['processes'],
 ): Promise<void> {
   const { clock } = parts
@@ -217,7 +220,7 @@ async function clientsLeave(
  * Calls `onShutdownCheckpoint` as soon as the shutdown checkpoint is written. A successor can take over from then on, although the postmaster
  * still sends and archives WAL.
  */
-async function shutdownCheckpoint({ parts, postmaster, request, signal }: Step): Promise<void> {
+async function awaitShutdownCheckpoint({ parts, postmaster, request, signal }: Shutdown): Promise<void> {
   const { clock, log, commands, config } = parts
   const hook = request.onShutdownCheckpoint
   if (!hook) return
@@ -246,8 +249,8 @@ async function shutdownCheckpoint({ parts, postmaster, request, signal }: Step):
 }
 
 /** Call this after SIGQUIT. It reads only /proc, because the data disk may hang. */
-async function endsOrIsKilled(
-  { parts: { clock, server }, postmaster, request, signal }: Step,
+async function awaitExitOrKill(
+  { parts: { clock, server }, postmaster, request, signal }: Shutdown,
   isSuspect: boolean,
 ): Promise<boolean> {
   const limitMs = killAfterMs(request.mode, isSuspect)
@@ -263,7 +266,7 @@ function isRunning(parts: LifecycleParts, postmaster: Postmaster): boolean {
  * Wraps `onSafePoint`, the hook for the moment when no client can write any more, so that it runs only once. Its failure does not keep the server
  * from stopping.
  */
-function once({ log }: LifecycleParts, hook: (() => Promise<void>) | undefined): () => Promise<void> {
+function safePointOnce({ log }: LifecycleParts, hook: (() => Promise<void>) | undefined): () => Promise<void> {
   let called: Promise<void> | undefined
   return async () => {
     called ??= hook?.().catch((error: unknown) => log.error('The hook at the safe point of the shutdown failed', error))

@@ -6,7 +6,7 @@ import { readFile } from 'node:fs/promises'
 import { inOneLine } from '../../cluster/text/values.ts'
 import { type SqlRow, textColumn } from '../connection/sql.ts'
 
-/** These catalogs and their indexes have fixed OIDs. To look a name up could wait for the same lock. */
+/** The catalogs that a login reads, with the fixed OIDs of each and of its indexes. A lookup by name could wait for the same lock. */
 const CATALOGS: Readonly<Record<string, readonly number[]>> = {
   pg_authid: [1260, 2676, 2677],
   pg_database: [1262, 2671, 2672],
@@ -57,7 +57,7 @@ function sessionText(row: SqlRow): string {
 /** The text for a lock that only the process titles show. */
 export const UNSEEN_LOCK = 'the agent has no session in which to see who holds it'
 
-/** The startup process has a similar title, directly after a colon. */
+/** Matches the process title of a login that waits for a lock. `[^:]` excludes the startup process, whose title is `postgres: startup waiting`. */
 const WAITING_LOGIN = /[^:] (?:authentication|startup) waiting[\0 ]*$/
 /** The kernel lists the newest children last, and the agent's own attempt to log in is among those. */
 const TITLES_MAX = 100

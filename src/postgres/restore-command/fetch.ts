@@ -1,3 +1,4 @@
+/** Fetches one file from the WAL archive with the server's own `restore_command`, so that the agent can see what PostgreSQL would get there. */
 import { mkdir, rm } from 'node:fs/promises'
 import { join } from 'node:path'
 import { withBudget } from '../../ports/clock.ts'
@@ -7,7 +8,7 @@ import { inDataDirectory, substituted } from '../rewind/archive.ts'
 import { unwrapped } from './wrapper.ts'
 
 const LIMIT_MS = 30_000
-/** PostgreSQL takes a greater exit code for a broken command, not for a missing file. */
+/** PostgreSQL takes an exit code above this one for a broken command, not for a missing file. */
 const NOT_FOUND_CODE_MAX = 125
 
 export type FetchParts = Pick<Context, 'config' | 'commands' | 'clock'>
@@ -19,7 +20,7 @@ export type Fetched<T> =
   | { readonly kind: 'broken'; readonly reason: string }
 
 /**
- * Runs restore_command as PostgreSQL does, in the data directory, and keeps nothing.
+ * Runs restore_command as PostgreSQL does, in the data directory, but into a scratch folder that is removed afterwards.
  * @param read gets the path of the delivered file
  */
 export async function fetchFromArchive<T>(
@@ -36,9 +37,9 @@ export async function fetchFromArchive<T>(
   await mkdir(join(dataDir, TEMPORARY_DIRECTORY), (await dataDirectoryModes(dataDir)).directory).catch(() => undefined)
   await mkdir(scratch, { mode: 0o700 })
   try {
-    const words = inDataDirectory(dataDir, substituted(unwrapped(command), folder, name))
+    const argv = inDataDirectory(dataDir, substituted(unwrapped(command), folder, name))
     const { code, failure } = await withBudget(clock, LIMIT_MS, signal, (budget) =>
-      commands.run(words, { killsTree: true, signal: budget.signal }),
+      commands.run(argv, { killsTree: true, signal: budget.signal }),
     )
     if (failure === 'cancelled')
       return { kind: 'broken', reason: `restore_command has not ended within ${LIMIT_MS / 1000} s` }

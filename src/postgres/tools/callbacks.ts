@@ -12,15 +12,15 @@ import { splitShellWords } from './shell-words.ts'
 /** Runs the user's callbacks in the background. */
 export class CallbackRunner implements Callbacks {
   readonly #context: Pick<Context, 'config' | 'log'>
-  readonly #reloads: CallbackSlot
-  readonly #others: CallbackSlot
+  readonly #reloads: SerialRunner
+  readonly #others: SerialRunner
   /** Whether any callback but `on_reload` has been due since the agent started, even if no script is configured for it. */
   attempted = false
 
   constructor(context: Pick<Context, 'config' | 'log'>) {
     this.#context = context
-    this.#reloads = new CallbackSlot(context.log, 'politely')
-    this.#others = new CallbackSlot(context.log, 'at once')
+    this.#reloads = new SerialRunner(context.log, 'politely')
+    this.#others = new SerialRunner(context.log, 'at once')
   }
 
   fire(name: CallbackName, role: Role): void {
@@ -45,15 +45,15 @@ interface Running {
 }
 
 /** Runs one callback at a time. A new callback ends the running one. If several are waiting for that end, only the latest runs (spec 9.2). */
-class CallbackSlot {
+class SerialRunner {
   readonly #log: Log
-  readonly #ends: 'politely' | 'at once'
+  readonly #killMode: 'politely' | 'at once'
   #running: Running | null = null
   #next: readonly string[] | null = null
 
-  constructor(log: Log, ends: 'politely' | 'at once') {
+  constructor(log: Log, killMode: 'politely' | 'at once') {
     this.#log = log
-    this.#ends = ends
+    this.#killMode = killMode
   }
 
   run(argv: readonly string[]): void {
@@ -61,7 +61,7 @@ class CallbackSlot {
     const running = this.#running
     if (!running) return this.#begin()
     if (!running.identity) return
-    if (this.#ends === 'politely') signalProcess(running.identity.pid, 'SIGTERM')
+    if (this.#killMode === 'politely') signalProcess(running.identity.pid, 'SIGTERM')
     killTree(running.identity)
     this.#log.warning(
       `The callback ${running.argv.join(' ')} had not finished when the next one was due, and was killed`,
@@ -86,15 +86,15 @@ class CallbackSlot {
       return
     }
     this.#running = { argv, child, identity: child.pid === undefined ? null : processStat(child.pid) }
-    const over = (): void => {
+    const onEnd = (): void => {
       if (this.#running?.child !== child) return
       this.#running = null
       this.#begin()
     }
-    child.once('exit', over)
+    child.once('exit', onEnd)
     child.once('error', (error) => {
       failed(error)
-      over()
+      onEnd()
     })
   }
 }

@@ -30,7 +30,7 @@ import { firstUnarchived, least, readWalDisk, type WalDisk } from './wal-disk.ts
 import { readWalUsers, WAL_USERS } from './wal-users.ts'
 import { givenUpText, holderName, retentionText } from './words.ts'
 
-/** What the keeper needs of the agent. */
+/** What `WalKeeper` needs of the agent. */
 export interface WalWatch {
   /** The cluster as the agent last read it. */
   readonly cluster: () => Cluster
@@ -38,9 +38,9 @@ export interface WalWatch {
   readonly isRepairing: () => boolean
   /** Whether the member that had this slot was removed from the cluster, and so needs no WAL. */
   readonly isOfRemovedMember?: (slot: string) => boolean
-  /** Runs a cycle, which publishes gaps. */
+  /** Runs an HA cycle, which records in the DCS that an expendable slot is about to be lost. */
   readonly wake: () => void
-  /** `null`: there is no WAL. */
+  /** Receives the result of each check; `null`: there is no WAL. */
   readonly onSample: (sample: WalSample | null) => void
   readonly signal: AbortSignal
 }
@@ -81,28 +81,29 @@ const ADVANCE = 'SELECT pg_replication_slot_advance($1, $2::pg_lsn)'
 const TERMINATION_MS = 100
 
 /**
- * Keeps WAL from filling its disk, at which PostgreSQL would crash. When space is short, it gives up the slots that `judgeWal` names, and forces a
- * checkpoint. It also keeps a "reserve", a filler file in `pg_wal` that it shrinks when the disk is full, so that the server can recover.
+ * Keeps WAL from filling its disk, at which PostgreSQL would crash. When space is short, it "gives up" the slots that `judgeWal` names: it drops a
+ * logical slot, and advances a physical one. It then forces a checkpoint. It also keeps a "reserve", a filler file in `pg_wal` that it shrinks when
+ * the disk is full, so that the server can recover.
  *
  * It works beside the HA cycle and on a connection of its own, because a small disk fills within `loop_wait`, and a disk that hangs must hold up
  * nothing else.
  */
 export class WalKeeper implements GivenUpSlots {
   /**
-   * The expendable slots that this primary is about to give up. The HA cycle first records their gaps, the loss of their consumers' changes, in the
-   * DCS.
+   * The slots marked `expendable` in `slots` that this primary is about to give up. Their consumers will miss changes, so the HA cycle first records
+   * that gap in the DCS.
    */
   condemned: readonly string[] = []
   readonly dropped = new Map<string, Lsn>()
   #retention: WalRetention | null = null
   readonly #parts: Parts
   readonly #connection: SqlConnection
-  readonly #standstills = new Standstills()
+  readonly #slotStandstills = new Standstills()
   /** Physical slots that were given up, with the position to which they were advanced. An entry stays until its consumer has passed that. */
   readonly #advanced = new Map<string, Lsn>()
   /** Repairs that run, or that changed nothing and back off. */
   readonly #repairs = new Map<string, { readonly againAt: Instant | null; readonly failures: number }>()
-  #last: WalFacts | null = null
+  #lastFacts: WalFacts | null = null
   /** Whether the agent has archived all the WAL that it can since the last check. With `archive_library` it can archive none. */
   #hasArchivedAll = false
 
@@ -145,23 +146,23 @@ export class WalKeeper implements GivenUpSlots {
     const { bytes, refusal } = threshold(watch.cluster().settings.minFreeWalBytes, disk)
     if (problems.report('wal_threshold_refused', refusal)) log.error(String(refusal))
     // If all WAL is small compared with the free space, it does not matter what retains it.
-    const mayMatter = walBytes >= disk.freeBytes / 4 || this.#advanced.size > 0
-    if (!mayMatter) this.#reset()
+    const isWalLarge = walBytes >= disk.freeBytes / 4 || this.#advanced.size > 0
+    if (!isWalLarge) this.#reset()
     if (this.#retention && server.state !== 'running') this.#retention = { ...this.#retention, roomBytes: null }
-    const verdict = mayMatter && server.state === 'running' ? await this.#reclaimSpace(disk, watch) : null
+    const verdict = isWalLarge && server.state === 'running' ? await this.#reclaimSpace(disk, watch) : null
     watch.onSample({ ...disk, walBytes, reserveBytes: reserved, retention: this.#retention })
     const hasArchivedAll = this.#hasArchivedAll
     this.#hasArchivedAll = false
     if (disk.freeBytes < disk.segmentBytes) await this.#onFullDisk(disk, verdict, watch, hasArchivedAll)
-    else if ((mayMatter || disk.freeBytes < 2 * bytes) && server.state === 'running') this.#keepReserve(disk, reserved)
+    else if ((isWalLarge || disk.freeBytes < 2 * bytes) && server.state === 'running') this.#keepReserve(disk, reserved)
     if (verdict?.needsCheckpoint) this.#checkpoint(disk, watch.signal)
     return disk.freeBytes
   }
 
   #reset(): void {
     this.#connection.close()
-    this.#standstills.clear()
-    this.#last = null
+    this.#slotStandstills.clear()
+    this.#lastFacts = null
     this.condemned = []
     this.#retention = null
     for (const code of ['wal_retained', 'slot_given_up'] as const) this.#parts.problems.report(code, null)
@@ -172,10 +173,10 @@ export class WalKeeper implements GivenUpSlots {
     // A server that does not answer is not reported here, because the HA cycle does that.
     if (outcome.kind !== 'rows' || !outcome.rows[0]) return null
     const users = readWalUsers(outcome.rows[0])
-    const standstills = this.#standstills.note(users, this.#parts.clock.now())
+    const standstills = this.#slotStandstills.note(users, this.#parts.clock.now())
     const unarchived = await firstUnarchived(this.#directory, disk)
     const facts: WalFacts = { ...watch.cluster(), disk, users, unarchived, standstills }
-    this.#last = facts
+    this.#lastFacts = facts
     const verdict = judgeWal(facts)
     const expendable = verdict.giveUp.filter(({ standing }) => standing === 'expendable' && !users.inRecovery)
     this.condemned = expendable.map(({ slot }) => slot.name)
@@ -185,7 +186,7 @@ export class WalKeeper implements GivenUpSlots {
       const isGapPublished =
         ofSlot(facts.view.status.logicalSlots, name)?.gap || isAcknowledged(facts.settings, name, position)
       if (isGapPublished || !expendable.includes(holder))
-        await this.#repair(`Giving up slot ${name}`, () => this.#giveUp(holder, facts, watch.signal))
+        await this.#attemptRepair(`Giving up slot ${name}`, () => this.#giveUp(holder, facts, watch.signal))
       else watch.wake()
     }
     return verdict
@@ -222,7 +223,7 @@ export class WalKeeper implements GivenUpSlots {
       ? this.#query(DROP, [name], signal)
       : this.#query(ADVANCE, [name, printLsn(users.replayed)], signal))
     if (outcome.kind !== 'rows') return failureText(outcome)
-    this.#standstills.advanced(name, users.replayed)
+    this.#slotStandstills.advanced(name, users.replayed)
     if (type === 'logical') this.dropped.set(name, users.replayed)
     if (type === 'physical' && !this.condemned.includes(name)) this.#advanced.set(name, users.replayed)
     const why = holder.standing === 'expendable' ? 'it is expendable' : 'its member makes no progress'
@@ -233,11 +234,11 @@ export class WalKeeper implements GivenUpSlots {
   }
 
   #checkpoint(before: WalDisk, signal: AbortSignal): void {
-    void this.#repair('A checkpoint to make room for WAL', async () => {
+    void this.#attemptRepair('A checkpoint to make room for WAL', async () => {
       if ((await this.#parts.sql.checkpoint(signal, REPAIR_LIMIT_MS)) === 'failed') return 'it failed'
       const after = await readWalDisk(this.#directory)
       if (after && least(after.segments) !== least(before.segments)) return null
-      return `PostgreSQL removed no segment${this.#last?.users.inRecovery ? ": a standby waits for the primary's next checkpoint" : ''}`
+      return `PostgreSQL removed no segment${this.#lastFacts?.users.inRecovery ? ": a standby waits for the primary's next checkpoint" : ''}`
     })
   }
 
@@ -245,7 +246,9 @@ export class WalKeeper implements GivenUpSlots {
   #keepReserve({ freeBytes, segmentBytes }: WalDisk, reserved: number): void {
     const bytes = RESERVE_SEGMENTS * segmentBytes
     if (reserved >= bytes || freeBytes < bytes + 3 * segmentBytes) return
-    void this.#repair(`Writing the reserve ${RESERVE_FILE}`, () => makeReserve(this.#directory, bytes).then(() => null))
+    void this.#attemptRepair(`Writing the reserve ${RESERVE_FILE}`, () =>
+      makeReserve(this.#directory, bytes).then(() => null),
+    )
   }
 
   /** Releases the reserve if that can end the shortage of space. Otherwise clients would use the space up, and leave nothing for a crash recovery. */
@@ -260,9 +263,15 @@ export class WalKeeper implements GivenUpSlots {
     if (unarchived !== null && !this.#hasArchiver && !hasArchivedAll) {
       if (cluster.settings.paused || watch.isRepairing()) return
       // The checks go on while archive_command takes its time.
-      return void this.#repair('Archiving the WAL of the stopped primary', () => this.#archive(watch))
+      return void this.#attemptRepair('Archiving the WAL of the stopped primary', () => this.#archive(watch))
     }
-    const facts = this.#last && { ...this.#last, ...cluster, disk, unarchived: hasArchivedAll ? null : unarchived }
+    const facts = this.#lastFacts && {
+      ...this.#lastFacts,
+      ...cluster,
+      disk,
+      unarchived: hasArchivedAll ? null : unarchived,
+    }
+    // The reserve stays if the archiver or a permanent slot retains WAL, because the released space would only be filled again.
     if (facts && !verdict?.needsCheckpoint && isBlocked(facts)) return
     // Clients may use up the first half of the reserve before a checkpoint has made room. The second is for the recovery after that.
     const half = (RESERVE_SEGMENTS / 2) * disk.segmentBytes
@@ -280,7 +289,9 @@ export class WalKeeper implements GivenUpSlots {
 
   /** A primary that cannot start for lack of space comes up as a standby, which has no archiver unless `archive_mode` is `always`. */
   get #hasArchiver(): boolean {
-    return this.#takesWrites || (this.#parts.server.state === 'running' && this.#last?.users.archivesAsStandby === true)
+    return (
+      this.#takesWrites || (this.#parts.server.state === 'running' && this.#lastFacts?.users.archivesAsStandby === true)
+    )
   }
 
   async #archive({ signal, isRepairing }: WalWatch): Promise<string | null> {
@@ -298,7 +309,7 @@ export class WalKeeper implements GivenUpSlots {
    * Runs a repair unless it runs already or backs off.
    * @param attempt returns why the repair changed nothing
    */
-  async #repair(what: string, attempt: () => Promise<string | null>): Promise<void> {
+  async #attemptRepair(what: string, attempt: () => Promise<string | null>): Promise<void> {
     const { clock, log } = this.#parts
     const before = this.#repairs.get(what)
     if (before && (before.againAt === null || clock.now() < before.againAt)) return

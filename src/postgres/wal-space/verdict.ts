@@ -9,11 +9,13 @@ import type { Standstill } from './standstill.ts'
 import { least, type WalDisk } from './wal-disk.ts'
 import type { RetainingSlot, WalUsers } from './wal-users.ts'
 
-/*
- * What to do about a disk that WAL fills. A slot is given up only if all of this holds: the room for WAL is below the threshold,
- * the slot is expendable or belongs to a member that makes no progress, nothing waits for it synchronously, and giving it up
- * at least doubles the room. So a disk that is full of data, or of unarchived WAL, costs no slot.
- * Only PostgreSQL's own checkpoints remove WAL.
+/**
+ * Decides what to do about a disk that WAL fills: which replication slots to "give up" (drop or advance, so that they retain no WAL), and whether to
+ * force a checkpoint, since only PostgreSQL's own checkpoints remove WAL.
+ *
+ * A slot is given up only if all of this holds: the room for WAL is below the threshold, the slot is expendable or belongs to a member that makes no
+ * progress, nothing waits for it synchronously, and giving it up at least doubles the room. So a disk that is full of data, or of unarchived WAL,
+ * costs no slot.
  */
 
 export interface Cluster {
@@ -23,9 +25,11 @@ export interface Cluster {
 
 export interface WalFacts extends Cluster {
   readonly disk: WalDisk
+  /** What needs WAL on this server: its slots, the archiver, replay and the last checkpoint. `end` is the end of its WAL. */
   readonly users: WalUsers
   /** Where the oldest segment that waits for the archiver begins. */
   readonly unarchived: number | null
+  /** For each slot, how long it has not advanced, and how much WAL was written meanwhile. */
   readonly standstills: ReadonlyMap<string, Standstill>
 }
 
@@ -74,7 +78,7 @@ const DEFAULT_SHARE = 0.1
 const USUAL_WAL_SHARE = 0.15
 const BLOCKING_SEGMENTS = 4
 
-/** The threshold in force, and the reason if the configured one is refused. */
+/** The free space below which the agent acts (`min_free_wal_space`), and the reason if the configured value is refused. */
 export function threshold(
   configured: number | null,
   { totalBytes, segmentBytes }: WalDisk,
@@ -101,7 +105,7 @@ export function judgeWal(facts: WalFacts): WalVerdict {
     .map((holder) => ({ ...holder, position: Math.max(holder.position, oldest) }))
     .sort((one, other) => one.position - other.position)
   const afterCheckpoint = all.filter(({ kind }) => kind !== 'checkpoint')
-  const needed = afterCheckpoint.find((holder) => !mayGiveUp(holder))?.position ?? users.end
+  const oldestNeededLsn = afterCheckpoint.find((holder) => !mayGiveUp(holder))?.position ?? users.end
   const freesEnough = (gain: number, wanted: number): boolean => isShort && gain >= Math.max(wanted, 2 * segmentBytes)
   const holder = all.find(({ kind }) => isShort || (kind !== 'checkpoint' && kind !== 'wal_keep_size')) ?? null
   // A restartpoint does not wait for the archiver, unless archive_mode is `always`.
@@ -109,13 +113,14 @@ export function judgeWal(facts: WalFacts): WalVerdict {
   const risksArchive = users.inRecovery && !users.archivesAsStandby && all.some(({ kind }) => kind === 'archiver')
   const heldBytes = Math.max(0, users.end - (holder?.position ?? users.end))
   // Every server keeps some WAL for these two reasons. That WAL explains a full disk only if it takes a good part of it.
-  const isUsual = holder?.kind === 'checkpoint' || holder?.kind === 'wal_keep_size'
+  const isRoutine = holder?.kind === 'checkpoint' || holder?.kind === 'wal_keep_size'
   return {
     roomBytes,
     holder,
     heldBytes,
-    isFilling: heldBytes >= Math.max(roomBytes / 2, 3 * segmentBytes, isUsual ? disk.totalBytes * USUAL_WAL_SHARE : 0),
-    giveUp: all.filter(mayGiveUp).filter(({ position }) => freesEnough(needed - position, roomBytes)),
+    isFilling:
+      heldBytes >= Math.max(roomBytes / 2, 3 * segmentBytes, isRoutine ? disk.totalBytes * USUAL_WAL_SHARE : 0),
+    giveUp: all.filter(mayGiveUp).filter(({ position }) => freesEnough(oldestNeededLsn - position, roomBytes)),
     needsCheckpoint:
       !settings.paused &&
       !risksArchive &&
@@ -125,10 +130,10 @@ export function judgeWal(facts: WalFacts): WalVerdict {
 
 /** Whether a little more room would only be filled again: the archiver or a permanent slot retains several segments. */
 export function isBlocked(facts: WalFacts): boolean {
-  const behind = facts.users.end - BLOCKING_SEGMENTS * facts.disk.segmentBytes
+  const blockingLsn = facts.users.end - BLOCKING_SEGMENTS * facts.disk.segmentBytes
   return holders(facts, 0).some(
     (one) =>
-      one.position <= behind && (one.kind === 'archiver' || (one.kind === 'slot' && one.standing === 'permanent')),
+      one.position <= blockingLsn && (one.kind === 'archiver' || (one.kind === 'slot' && one.standing === 'permanent')),
   )
 }
 
@@ -169,8 +174,8 @@ function standing(slot: RetainingSlot, { view, settings, standstills }: WalFacts
   if (!isOfMember || slot.type !== 'physical' || isIgnored(physical, settings.ignoreSlots)) return 'foreign'
   // A slot also counts as stalled by the WAL written since it last moved, because under heavy writes the disk would be full before `ttl` has
   // passed.
-  const still = standstills.get(name)
-  if (!still || (still.ms < settings.ttlMs && still.bytes < roomBytes)) return 'moving member'
+  const standstill = standstills.get(name)
+  if (!standstill || (standstill.ms < settings.ttlMs && standstill.bytes < roomBytes)) return 'moving member'
   if (!settings.givesUpMemberSlots) return 'switched off'
   return settings.paused ? 'paused' : 'stalled member'
 }

@@ -145,13 +145,13 @@ export class Raft {
   /** Transfers the leadership to that voter as soon as it has the whole log. The transfer is abandoned after an election timeout. */
   transfer(to: NodeId): boolean {
     const state = this.#state
-    const feed = state.followers.get(to)
-    if (state.role !== 'leader' || !feed || !state.log.membership.voters.includes(to)) return false
+    const follower = state.followers.get(to)
+    if (state.role !== 'leader' || !follower || !state.log.membership.voters.includes(to)) return false
     state.transferTo = to
     // The successor gets a whole election timeout, during which this member stays in office.
     schedule(state, 'end-transfer', state.options.electionTicks)
     schedule(state, 'check-majority', state.options.electionTicks)
-    if (feed.match === state.log.lastIndex) send(state, to, { kind: 'campaign-now' })
+    if (follower.match === state.log.lastIndex) send(state, to, { kind: 'campaign-now' })
     return true
   }
 

@@ -27,6 +27,7 @@ export function leadRead(state: State, from: NodeId, read: number): void {
   confirmReads(state)
 }
 
+/** Whether the leader and the member `other` are a majority of the voters by themselves. */
 function isMajorityWith({ log, options }: State, other: NodeId): boolean {
   const { voters } = log.membership
   return voters.filter((id) => id === options.id || id === other).length >= majority(voters.length)

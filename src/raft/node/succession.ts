@@ -42,13 +42,13 @@ interface SuccessionDeps extends Pick<NodeDeps, 'host'> {
 
 const FILE = 'successor'
 /** How often a member that has a reason to ask its peers about a successor does so. */
-const LOOK_EVERY_MS = 1000
-const ANSWER_MS = 3000
+const ASK_EVERY_MS = 1000
+const CALL_LIMIT_MS = 3000
 /**
  * While it has the log of a replaced group, a member may send only these answers, which make the new leader send it the snapshot. It must not
  * collect a vote, or act as the former leader.
  */
-const ANSWERS: readonly MessageKind[] = ['append-accepted', 'append-rejected', 'heartbeat-answer']
+const CATCH_UP_REPLIES: readonly MessageKind[] = ['append-accepted', 'append-rejected', 'heartbeat-answer']
 
 export async function storedSuccessor(folder: string): Promise<Successor | null> {
   return parseSuccessor(parseJson(String(await readWhole(folder, FILE).catch(() => ''))))
@@ -71,13 +71,13 @@ export class Succession {
 
   /** The new group that includes this member. It is set only until the snapshot of that group has arrived. */
   get nextGroup(): string | null {
-    return this.dismissal === null ? (this.#replacing?.group ?? null) : null
+    return this.dismissal === null ? (this.#successorInEffect?.group ?? null) : null
   }
 
   /** Why this member stays out after `matriarchctl recover` has replaced its group, or `null` if that is not the case. */
   get dismissal(): string | null {
     const { raft, group } = this.#deps.driver.replica
-    const successor = this.#replacing
+    const successor = this.#successorInEffect
     if (successor === null) return null
     const { id } = raft.status
     if (!isDismissed({ id, group, successor })) return null
@@ -92,7 +92,7 @@ export class Succession {
   mayHear({ from }: Message, group: string | null): boolean {
     const { replica } = this.#deps.driver
     if (this.#isRefounding) return false
-    if (this.#replacing) return group !== null && group === this.nextGroup
+    if (this.#successorInEffect) return group !== null && group === this.nextGroup
     return group !== null || isMember(replica.raft.log.membership, from) || replacedGroups(replica) === null
   }
 
@@ -104,8 +104,9 @@ export class Succession {
     this.#otherGroupSenders.add(addressOf(from))
   }
 
+  /** Whether this member may send a Raft message. Once its group is replaced, it may only catch up with the successor, if it belongs to that. */
   maySend({ body }: Message): boolean {
-    return this.#replacing === null || (this.nextGroup !== null && ANSWERS.includes(body.kind))
+    return this.#successorInEffect === null || (this.nextGroup !== null && CATCH_UP_REPLIES.includes(body.kind))
   }
 
   /** @returns `null` if the request is not about the replacement of a group, so that `Service` has to answer it */
@@ -122,28 +123,29 @@ export class Succession {
     }
   }
 
+  /** Asks the peers about a successor in each round, and tells the agent (`host`) whether PostgreSQL must stay down. */
   async run(signal: AbortSignal): Promise<void> {
     const { clock, driver, host } = this.#deps
     const asking = new Set<string>()
-    for (let look = 0; !signal.aborted; look += 1) {
+    for (let round = 0; !signal.aborted; round += 1) {
       if (driver.replica.raft.leader !== null) this.#leaderSeenAt = clock.now()
-      const addresses = new Set([...this.#toAsk(look === 0), ...this.#otherGroupSenders])
+      const addresses = new Set([...this.#peersToAsk(round === 0), ...this.#otherGroupSenders])
       this.#otherGroupSenders.clear()
       for (const address of [...addresses].filter((one) => !asking.has(one))) {
         asking.add(address)
         void this.#ask(address, signal).then((answer) => {
           asking.delete(address)
-          this.#learn(parseSuccessor(answer?.['successor']))
+          this.#recordSuccessor(parseSuccessor(answer?.['successor']))
         })
       }
       await this.#store()
       host?.dismiss(this.dismissal)
-      await clock.sleep(LOOK_EVERY_MS, signal)
+      await clock.sleep(ASK_EVERY_MS, signal)
     }
   }
 
   /** The group that replaces this member's group. News of such a group counts only while this member has the log of a group that it replaces. */
-  get #replacing(): Successor | null {
+  get #successorInEffect(): Successor | null {
     const { group } = this.#deps.driver.replica
     return group !== null && this.#knownSuccessor?.replaces.includes(group) ? this.#knownSuccessor : null
   }
@@ -153,17 +155,17 @@ export class Succession {
     const { replica } = this.#deps.driver
     const { group, raft } = replica
     const replaces = replacedGroups(replica)
-    if (this.#replacing || group === null || replaces === null) return this.#replacing
+    if (this.#successorInEffect || group === null || replaces === null) return this.#successorInEffect
     const { voters, learners } = raft.log.membership
     return { group, replaces, members: [...voters, ...learners], lastIndex: raft.log.lastIndex }
   }
 
   /** The addresses to ask whether this member's group was replaced. In an idle, healthy group there are none. */
-  #toAsk(isStart: boolean): readonly string[] {
+  #peersToAsk(isStart: boolean): readonly string[] {
     const { driver, partners, isConnected } = this.#deps
     const { id, leader, membership, followers } = driver.replica.raft.status
     if (driver.replica.group === null) return []
-    const asksAllPeers = isStart || leader === null || this.#replacing !== null
+    const asksAllPeers = isStart || leader === null || this.#successorInEffect !== null
     const peers = asksAllPeers
       ? [...partners, ...[...membership.voters, ...membership.learners].map(addressOf)]
       : followers.filter(({ active }) => !active).map((follower) => addressOf(follower.id))
@@ -173,16 +175,16 @@ export class Succession {
   async #ask(address: string, signal: AbortSignal): Promise<JsonObject | null> {
     const { clock, call } = this.#deps
     const request = { do: 'successor' } satisfies SuccessionRequest
-    const outcome = await withBudget(clock, ANSWER_MS, signal, (budget) => call(address, request, budget))
+    const outcome = await withBudget(clock, CALL_LIMIT_MS, signal, (budget) => call(address, request, budget))
     return outcome.kind === 'answer' ? outcome.body : null
   }
 
-  #learn(reported: Successor | null): void {
+  #recordSuccessor(reported: Successor | null): void {
     const { driver, log, host } = this.#deps
     const { group } = driver.replica
     if (reported === null || group === null || !reported.replaces.includes(group)) return
     // Another member of the old group may repeat outdated news of the new group, which must not replace newer news.
-    if (reported.lastIndex <= (this.#replacing?.lastIndex ?? 0)) return
+    if (reported.lastIndex <= (this.#successorInEffect?.lastIndex ?? 0)) return
     const before = this.dismissal
     this.#knownSuccessor = reported
     const { dismissal } = this

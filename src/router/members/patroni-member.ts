@@ -29,11 +29,11 @@ interface Announced {
 }
 
 /** The router has to poll, because Patroni does not report changes. */
-const LOOK_MS = 1000
+const POLL_MS = 1000
 /** This interval applies while clients wait, or soon will. */
-const QUICK_LOOK_MS = 50
+const QUICK_POLL_MS = 50
 /** `/cluster` is read only this often, because Patroni answers it from the DCS. */
-const ADDRESSES_MS = 30_000
+const CLUSTER_REFRESH_MS = 30_000
 const ANSWER_MS = 3000
 const CONNECT_MS = 1000
 const BODY_MAX = 1024 * 1024
@@ -59,16 +59,16 @@ export class PatroniMember {
   /** Lets `wake` end the pause between two polls. */
   readonly #news: News
 
-  constructor(url: string, parts: Parts, tell: (picture: RoutingPicture) => void) {
+  constructor(url: string, parts: Parts, onPicture: (picture: RoutingPicture) => void) {
     this.#url = url
     this.#parts = parts
-    this.#onPicture = tell
+    this.#onPicture = onPicture
     this.#news = new News(parts.clock)
   }
 
   /** Recognizes Patroni by its answer to a path that it does not know. */
   isOne({ status, body }: Pick<HttpResponse, 'status' | 'body'>): boolean {
-    return status === 503 && this.#read(body) !== null
+    return status === 503 && this.#parseStatus(body) !== null
   }
 
   /** Polls until the member stops answering, or runs Matriarch. */
@@ -76,21 +76,21 @@ export class PatroniMember {
     const { clock } = this.#parts
     while (!signal.aborted) {
       const body = await this.#get('/patroni', signal)
-      const status = body === null ? null : this.#read(body)
+      const status = body === null ? null : this.#parseStatus(body)
       if (!status) break
       this.#status = status
       // A primary that is not the cached leader may just have been promoted, so `/cluster` is read again at once.
       if (
         !this.#cluster ||
         isBesideLeader(status, this.#cluster.leader) ||
-        elapsedMs(this.#clusterAt, clock.now()) > ADDRESSES_MS
+        elapsedMs(this.#clusterAt, clock.now()) > CLUSTER_REFRESH_MS
       )
         await this.#readCluster(signal)
       this.#endAnnouncement(status)
       const picture = this.#cluster && pictureOf(status, this.#cluster, this.#announced?.handover ?? null)
       if (picture) this.#onPicture(picture)
       const isQuick = this.#announced !== null || this.#parts.areClientsWaiting()
-      await this.#news.next(isQuick ? QUICK_LOOK_MS : LOOK_MS, signal)
+      await this.#news.next(isQuick ? QUICK_POLL_MS : POLL_MS, signal)
     }
     this.#status = null
     this.#announced = null
@@ -124,7 +124,10 @@ export class PatroniMember {
     }
   }
 
-  /** @returns whether `answer` belongs to the stop that this member has announced */
+  /**
+   * Passes the router's answer that it holds its clients to the `before_stop` script that waits for it.
+   * @returns whether `answer` belongs to the stop that this member has announced
+   */
   hears(answer: HoldAnswer): boolean {
     if (this.#announced?.handover.id !== answer.handover) return false
     this.#announced.answer(answer)
@@ -149,7 +152,7 @@ export class PatroniMember {
     this.#clusterAt = this.#parts.clock.now()
   }
 
-  #read(body: string): PatroniStatus | null {
+  #parseStatus(body: string): PatroniStatus | null {
     const status = parsePatroniStatus(body)
     const { scope } = this.#parts
     return status && (scope === null || status.scope === scope) ? status : null

@@ -5,8 +5,9 @@
 import { quoteLiteral } from '../../cluster/text/sql.ts'
 import { UPGRADE_ROLE } from './side.ts'
 
-// Each query returns one line for each object. If a line contains SQL that the server has printed, it comes with those pieces of SQL and with
-// a statement that puts them into the temporary object `probe`. reprint.ts explains why.
+// Each query returns one line for each object. Two major versions may print the same SQL, such as a view or a constraint, differently. So a line that
+// contains printed SQL comes with those pieces of SQL and with a statement that puts them into the temporary object `probe`, from which one server
+// can print both sides' SQL again (reprint.ts).
 
 export const USER_SCHEMA = `nspname !~ '^pg_' AND nspname NOT IN ('information_schema', '${UPGRADE_ROLE}')`
 const FIRST_USER_OID = 16384
@@ -32,7 +33,7 @@ const OBJECTS = `schemas AS (SELECT oid FROM pg_namespace WHERE ${USER_SCHEMA}),
   types AS (SELECT oid AS id, * FROM pg_type WHERE typnamespace IN (TABLE schemas) AND ${standsAlone('pg_type', 'oid')})`
 
 /** Each query returns lines that are compared as they are. */
-const PLAIN = [
+const PLAIN_QUERIES = [
   `SELECT format('%s %s (%s)', (pg_identify_object('pg_class'::regclass, id, 0)).type, name, (SELECT string_agg(concat_ws(' ', quote_ident(attname),
         format_type(atttypid, atttypmod), 'collate ' || nullif(${collation('attcollation')}, 'default'), CASE WHEN attnotnull THEN 'not null' END,
         CASE WHEN NOT relispartition THEN 'identity ' || nullif(attidentity::text, '') END), ', ' ORDER BY attnum)
@@ -68,7 +69,7 @@ const PLAIN = [
 ]
 
 /** Maps the catalog of each rarer kind of object to the attributes that define it beside its name. */
-const OTHERS: Readonly<Record<string, string>> = {
+const RARE_OBJECTS: Readonly<Record<string, string>> = {
   pg_cast: 'castfunc::regprocedure, castcontext, castmethod',
   pg_collation: `collprovider, collisdeterministic, coalesce(to_jsonb(own)->>'colllocale', to_jsonb(own)->>'colliculocale', collcollate::text)`,
   pg_conversion: 'conproc, condefault',
@@ -90,7 +91,7 @@ const OTHERS: Readonly<Record<string, string>> = {
   pg_user_mapping: digest(sorted('umoptions')),
 }
 
-const otherLines = ([catalog, attributes]: readonly [string, string]): string =>
+const rareObjectLines = ([catalog, attributes]: readonly [string, string]): string =>
   `SELECT concat_ws(' ', type, identity || ':', ${attributes}) FROM ${catalog} AS own, pg_identify_object(own.tableoid, own.oid, 0)
     WHERE own.oid >= ${FIRST_USER_OID} AND identity !~ '^(${UPGRADE_ROLE}|pg_)' AND ${standsAlone(catalog, 'own.oid')}`
 
@@ -142,7 +143,7 @@ const WITH_BODIES = [
 ]
 
 /** Each entry has the catalog, the kind for `acldefault`, and the columns with the owner, the privileges and the schema. */
-const WITH_RIGHTS: readonly (readonly [string, string, string, string, string])[] = [
+const PRIVILEGE_CATALOGS: readonly (readonly [string, string, string, string, string])[] = [
   ['pg_class', `CASE relkind WHEN 'S' THEN 's' ELSE 'r' END`, 'relowner', 'relacl', 'relnamespace'],
   ['pg_proc', `'f'`, 'proowner', 'proacl', 'pronamespace'],
   ['pg_type', `'T'`, 'typowner', 'typacl', 'typnamespace'],
@@ -157,8 +158,8 @@ const WITH_RIGHTS: readonly (readonly [string, string, string, string, string])[
  * includes it only from 17 on. On the system catalogs only grants to the roles of users count, because each version has its own privileges
  * there.
  */
-function rightLines(agents: readonly string[]): string {
-  const lists = WITH_RIGHTS.map(
+function privilegeLines(agents: readonly string[]): string {
+  const lists = PRIVILEGE_CATALOGS.map(
     ([catalog, kind, owner, rights, schema]) =>
       `SELECT tableoid, oid, 0, ${rights}, acldefault((${kind})::"char", ${owner}), ${schema}::oid FROM ${catalog} WHERE ${rights} IS NOT NULL`,
   )
@@ -179,11 +180,14 @@ function rightLines(agents: readonly string[]): string {
     GROUP BY type, identity, change, grantee`
 }
 
-/** @param agents roles that the agents of each cluster create by themselves */
+/**
+ * Builds the query that describes all objects of one database.
+ * @param agents roles that the agents of each cluster create by themselves
+ */
 export function databaseDefinitions(agents: readonly string[]): string {
   const all = (queries: readonly string[]): string => queries.join('\nUNION ALL ')
   return `WITH ${OBJECTS} SELECT * FROM (
-    SELECT line, NULL::json AS pieces, NULL AS probe FROM (${all([...PLAIN, ...Object.entries(OTHERS).map(otherLines), rightLines(agents)])}) AS plain(line)
+    SELECT line, NULL::json AS pieces, NULL AS probe FROM (${all([...PLAIN_QUERIES, ...Object.entries(RARE_OBJECTS).map(rareObjectLines), privilegeLines(agents)])}) AS plain(line)
     UNION ALL SELECT line, to_json(array_remove(pieces, NULL)),
         'CREATE TEMP VIEW probe AS SELECT ROW(' || nullif(array_to_string(pieces, ', '), '') || ')::text AS pieces FROM ' || source
       FROM (${all(WITH_EXPRESSIONS)}) AS printed(line, pieces, source)
@@ -200,7 +204,7 @@ export const MEANINGS = `SELECT lower(name) AS name, coalesce((SELECT setting FR
   FROM pg_catalog.pg_settings AS known WHERE name IN ('DateStyle', 'IntervalStyle', 'TimeZone', 'lc_monetary', 'lc_numeric', 'lc_time',
     'default_text_search_config', 'default_transaction_isolation', 'bytea_output', 'standard_conforming_strings')`
 
-const PARAMETER_RIGHTS = `UNION ALL SELECT format('parameter %s: %s granted to %s%s', parname, privilege_type, ${roleName('grantee')},
+const PARAMETER_PRIVILEGES = `UNION ALL SELECT format('parameter %s: %s granted to %s%s', parname, privilege_type, ${roleName('grantee')},
     CASE WHEN is_grantable THEN ' with grant option' END) FROM pg_parameter_acl, aclexplode(paracl)`
 
 /** Selects the roles, their settings, and the databases. Passwords and the values of settings appear only as digests. */
@@ -228,5 +232,5 @@ export function clusterDefinitions(agents: readonly string[], version: number): 
   SELECT format('%sdatabase %I (owner %s, connection limit %s, %s, %s, %s)', CASE WHEN datistemplate THEN 'template ' END, datname,
       datdba::regrole, datconnlimit, pg_encoding_to_char(encoding), datcollate, datctype)
     FROM pg_database WHERE datname <> 'template0' AND datconnlimit <> -2
-  ${version < 150_000 ? '' : PARAMETER_RIGHTS}`
+  ${version < 150_000 ? '' : PARAMETER_PRIVILEGES}`
 }

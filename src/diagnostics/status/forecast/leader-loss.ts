@@ -1,6 +1,7 @@
 /**
  * Tells for `status` what would happen if one host of the running cluster were lost now: who would lead, whether writes would go on, and which
- * commits would be lost. Where the facts do not settle that, the outcome is "unknown", and a `doubt` is the reason why.
+ * commits would be lost. Where the facts do not settle that, the outcome is "unknown", and a "doubt" is the reason why. A "heard" member is one whose
+ * agent has answered, and a "successor" is a standby that is fit to take over.
  */
 import { memberNamed } from '../../../cluster/keys/view.ts'
 import { syncMode } from '../../../cluster/settings/settings.ts'
@@ -51,7 +52,7 @@ export function layoutOf(facts: ClusterFacts): Layout | null {
   const streams = (name: string): boolean => heard.some((one) => one.name === name && one.report.isStreaming)
   const isLate = (name: string): boolean => heard.some((one) => one.name === name && followsLate(one))
   const votes = votesOf(facts)
-  const first = winners(facts)
+  const likelyWinners = winners(facts)
   return {
     settings: facts.settings,
     leader: leader.name,
@@ -62,7 +63,7 @@ export function layoutOf(facts: ClusterFacts): Layout | null {
           total: votes.present.length + votes.absent.length,
         }
       : storeVoters(facts.storeServers, facts.view.members),
-    successors: successors(facts).filter((name) => first.includes(name) || streams(name)),
+    successors: successors(facts).filter((name) => likelyWinners.includes(name) || streams(name)),
     standbysOf: (primary, lost) =>
       facts
         .standbysOf(primary, lost)
@@ -72,7 +73,7 @@ export function layoutOf(facts: ClusterFacts): Layout | null {
   }
 }
 
-/** Returns the members that would win the election with the present WAL positions. The fastest of them takes the lock. */
+/** Returns the members that would win the election with the present WAL positions, because they yield to no other. The fastest takes the lock. */
 function winners(facts: ClusterFacts): readonly string[] {
   return successors(facts).filter((name) => !facts.candidates.some(({ member, yields }) => member === name && yields))
 }
@@ -103,15 +104,17 @@ function forecastOf(
 ): Omit<Forecast, 'provided'> {
   const isLeader = host === leader.name
   if (isLeader && facts.settings.paused) return { host, leaders: [], writes: 'stop', because: PAUSED, lostBytes: null }
-  const { leaders: possible, writers, obstacle } = outcomeOf(layout, host)
-  const leaders = isLeader ? winners(facts).filter((name) => possible.includes(name)) : possible
-  const blocked = possible.filter((name) => !writers.includes(name))
+  const { leaders: possibleLeaders, writers, obstacle } = outcomeOf(layout, host)
+  const leaders = isLeader ? winners(facts).filter((name) => possibleLeaders.includes(name)) : possibleLeaders
+  const blocked = possibleLeaders.filter((name) => !writers.includes(name))
   const doubt =
-    doubtAbout(facts, layout, leader, host) ??
+    whyForecastIsUnknown(facts, layout, leader, host) ??
     (obstacle !== null && writers.length > 0
       ? `writes stop if ${namesText(blocked, 'or')} wins the election: ${obstacleText(layout, obstacle)}`
       : null) ??
-    (possible.length > 0 && leaders.length === 0 ? 'no member wins the election with the present WAL positions' : null)
+    (possibleLeaders.length > 0 && leaders.length === 0
+      ? 'no member wins the election with the present WAL positions'
+      : null)
   if (doubt !== null) {
     const because = obstacle === 'no quorum' ? `${doubt}; as it stands, ${obstacleText(layout, obstacle)}` : doubt
     return { host, leaders, writes: 'unknown', because, lostBytes: null }
@@ -123,7 +126,7 @@ function forecastOf(
 }
 
 /** Returns why the forecast for the loss of this host may be wrong, or `null` if nothing casts doubt on it. */
-function doubtAbout(facts: ClusterFacts, layout: Layout, leader: HeardMember, lost: string): string | null {
+function whyForecastIsUnknown(facts: ClusterFacts, layout: Layout, leader: HeardMember, lost: string): string | null {
   const { members, settings } = facts
   const votes = votesOf(facts)
   const isVoteUnknown = heardMembers(facts).some(({ name, raftAddress }) => name === lost && raftAddress === undefined)
@@ -171,8 +174,8 @@ export function doubtAboutVerdict(facts: ClusterFacts, name: string): string | n
   const report = members.find((one) => one.name === name)?.report
   // Two reasons for rejecting a candidate normally last only one cycle. After a start of its server, a standby has not yet found where its WAL ends.
   // After a change of leader, it still reports the old timeline.
-  const isUnproven = candidate?.verdict === 'unreachable' && report?.state === 'running' && report.inRecovery
-  if (isUnproven && !report.problems.some(({ code }) => code === 'wal_incomplete'))
+  const isWalEndUnknown = candidate?.verdict === 'unreachable' && report?.state === 'running' && report.inRecovery
+  if (isWalEndUnknown && !report.problems.some(({ code }) => code === 'wal_incomplete'))
     return 'has not proven the end of its WAL yet'
   if (report?.problems.some(({ code }) => code === 'sync_not_enforced'))
     return 'would be promoted only when its checkpointer is free'
@@ -205,6 +208,7 @@ export function ifLeaderIsLost(facts: ClusterFacts): string | null {
   return `${start} unknown, because ${because}.${isLikely ? ` Otherwise ${takeover()}.` : remedy}`
 }
 
+/** Estimates which commits a failover to one of `leaders` would lose. `bytes` is `null` if the amount is unknown. */
 function lossOf(
   facts: ClusterFacts,
   leader: HeardMember,
@@ -223,8 +227,10 @@ function lossOf(
       : `it is unknown which commits ${offHistory.name} lacks`
     return { bytes: null, text }
   }
-  const theirs = facts.candidates.filter(({ member }) => leaders.includes(member)).map(({ detail }) => detail?.lsn ?? 0)
-  const least = Math.min(...theirs)
+  const successorLsns = facts.candidates
+    .filter(({ member }) => leaders.includes(member))
+    .map(({ detail }) => detail?.lsn ?? 0)
+  const least = Math.min(...successorLsns)
   if (leader.report.lsn === null || least === 0) return { bytes: null, text: 'commits of the last moments may be lost' }
   const bytes = Math.max(0, leader.report.lsn - least)
   const text = bytes === 0 ? 'it has all that is written now' : `up to ${bytesText(bytes)} of commits are lost`

@@ -14,11 +14,11 @@ import { divergedCommits } from './diverged-commits.ts'
 export function logicalSlotProblems({ name, report }: HeardMember, facts: ClusterFacts): readonly Found[] {
   if (report.inRecovery !== true || facts.settings.standbyCluster) return []
   const { view, scope } = facts
-  const words = report.problems.some(({ code }) => code === 'slot_not_ready') ? null : slotWords(facts, name)
-  const lacking: Found = {
+  const brokenSlotsText = report.problems.some(({ code }) => code === 'slot_not_ready') ? null : slotWords(facts, name)
+  const missingSlots: Found = {
     reason: 'slot_missing',
     severity: 'warning',
-    text: `it ${words}`,
+    text: `it ${brokenSlotsText}`,
     ways: [
       way(
         'wait',
@@ -40,7 +40,7 @@ export function logicalSlotProblems({ name, report }: HeardMember, facts: Cluste
         ],
       }),
     )
-  return [...(words === null ? [] : [lacking]), ...lastCopies]
+  return [...(brokenSlotsText === null ? [] : [missingSlots]), ...lastCopies]
 }
 
 /**

@@ -123,7 +123,7 @@ function notRunning(member: HeardMember, facts: ClusterFacts): Found | null {
   return { ...found, ways: [logWay(facts, name, text)] }
 }
 
-function silentStore(facts: ClusterFacts): Found | null {
+function dcsSilentForReporter(facts: ClusterFacts): Found | null {
   if (hearsStore(facts) || hasReporterDiskFault(facts)) return null
   const effect = facts.settings.failsafeMode
     ? 'failsafe_mode keeps the primary running only while every member answers it'
@@ -134,7 +134,10 @@ function silentStore(facts: ClusterFacts): Found | null {
       code: 'dcs_silent',
       severity: 'error',
       text: `${facts.teller} has heard nothing from the DCS for ${spanText(facts.storeHeardMsAgo)}`,
-      ways: [...leaderFirst(facts), way('repair_dcs', `${step}. Without the DCS there is no failover, and ${effect}.`)],
+      ways: [
+        ...startSilentLeaderFirst(facts),
+        way('repair_dcs', `${step}. Without the DCS there is no failover, and ${effect}.`),
+      ],
     }
   )
 }
@@ -143,7 +146,7 @@ function silentStore(facts: ClusterFacts): Found | null {
  * Advises starting the silent members before the DCS is back. As soon as the DCS answers, an asynchronous replica may take over, which loses the
  * commits that only a silent leader has. The advice covers every silent member, because any of them may have led since the DCS was last read.
  */
-function leaderFirst({ view, settings, members }: ClusterFacts): readonly FoundWay[] {
+function startSilentLeaderFirst({ view, settings, members }: ClusterFacts): readonly FoundWay[] {
   if (syncMode(settings) !== 'off') return []
   const names = new Set([lockOwner(view) ?? lastLeaderOf(view) ?? [], members.map(({ name }) => name)].flat())
   const unheard = [...names].filter((name) => !members.some((one) => one.name === name && one.report !== null))
@@ -161,7 +164,7 @@ const CLUSTER_CHECKS: readonly ClusterCheck[] = [
   otherSiteProblem,
   unguardedSite,
   missingSiteBackups,
-  silentStore,
+  dcsSilentForReporter,
   absentVoters,
   unjoinedHosts,
   noSuccessor,
@@ -184,12 +187,13 @@ const ONLY_WARNINGS: readonly ProblemCode[] = [
   'ca_rotation_unfinished',
 ]
 
+/** The problems that the member's agent reports itself, except those that are listed once for the whole cluster or by another check. */
 function reportedProblems({ name, report }: HeardMember, facts: ClusterFacts): readonly Found[] {
   const common = new Set([...SHARED_PROBLEMS, ...commonProblems(facts).map(({ code }) => code)])
-  const isInDiskProblem = report.disks.some(({ retained }) => retained)
+  const isShownWithDisk = report.disks.some(({ retained }) => retained)
   return report.problems
     .filter(({ code }) => !common.has(code) && needsAction(code))
-    .filter(({ code }) => code !== 'wal_retained' || !isInDiskProblem)
+    .filter(({ code }) => code !== 'wal_retained' || !isShownWithDisk)
     .filter(({ code }) => code !== 'cannot_reach_leader' || !isLeaderOutOfReach(facts))
     .map((problem): Found => {
       const { code, text } = problem
@@ -209,7 +213,7 @@ const MEMBER_CHECKS: readonly MemberCheck[] = [
   stallProblems,
   reportedProblems,
   notRunning,
-  withoutStandby,
+  strictModeWithoutStandby,
   ({ report }) =>
     report.isAgentStopping
       ? {
@@ -247,7 +251,7 @@ const MEMBER_CHECKS: readonly MemberCheck[] = [
           ],
         }
       : null,
-  (member, facts) => withoutStore(member, facts),
+  (member, facts) => memberWithoutDcs(member, facts),
   (member, facts) => notStreaming(member, facts),
   (member, facts) => (explainsMissingWal(facts) ? null : standbyClusterWithoutWal(member, facts)),
   (member, facts) => tooFarBehind(member, facts),
@@ -279,7 +283,7 @@ const MEMBER_CHECKS: readonly MemberCheck[] = [
   clockSkew,
 ]
 
-function withoutStandby({ name, report }: HeardMember, facts: ClusterFacts): Found | null {
+function strictModeWithoutStandby({ name, report }: HeardMember, facts: ClusterFacts): Found | null {
   if (leaderOf(facts)?.name !== name || report.hasSyncStandby || !facts.settings.synchronousModeStrict) return null
   if (verdictOf(facts).code !== 'commits-wait') return null
   const text = 'commits wait, because no synchronous standby is connected and synchronous_mode_strict is on'
@@ -300,7 +304,7 @@ function hasReporterDiskFault({ members, teller }: ClusterFacts): boolean {
  * Reports a member that does not reach the DCS. If the reporting member does not reach it either, one problem says so for the whole cluster
  * instead.
  */
-function withoutStore({ name, report }: HeardMember, facts: ClusterFacts): Found | null {
+function memberWithoutDcs({ name, report }: HeardMember, facts: ClusterFacts): Found | null {
   const { storeHeardMsAgo } = report
   if (storeHeardMsAgo === null || !(hearsStore(facts) || hasReporterDiskFault(facts)) || hearsStore(facts, name))
     return null

@@ -1,8 +1,9 @@
-/*
- * Tracks the state of the other site by polling its servers and the local server in rounds.
+/**
+ * Tracks the replication lag and the faults between this site and the other one (`partner_site`), for `status` and the metrics. One of the two is the
+ * primary site, and the other its standby cluster. In each round the leader polls its own server and the other site's servers.
  *
- * Invariant: in each round the primary's position is read before the standby's. WAL that the standby lacks then was really missing, so
- * neither the time between two answers nor an idle primary counts as lag. No figure depends on the other site's clock.
+ * Invariant: in each round the primary's position is read before the standby's. WAL that the standby lacks then was really missing, so neither the
+ * time between two answers nor an idle primary counts as lag. No figure depends on the other site's clock.
  */
 import { elapsedMs, type Instant } from '../../../cluster/time.ts'
 import type { OtherSiteReport, SiteAnswer, SiteFault, SiteLag } from '../../../ports/other-site.ts'
@@ -13,7 +14,7 @@ export interface OwnEnd {
   readonly lsn: number
   /** `optional`: there is no stream, and none has to exist, as with a standby site that restores from an archive. */
   readonly stream: 'connected' | 'missing' | 'optional'
-  /** Changes whenever something arrives over the stream. */
+  /** A fingerprint that changes whenever something arrives over the stream. */
   readonly heard: string | null
   /** Only a primary knows these: the name of the standby leader, and the position that it last confirmed. */
   readonly standbyLeader: string | null
@@ -26,6 +27,7 @@ export interface SiteRound {
   readonly at: Instant
   readonly systemIdentifier: string | null
   readonly major: number
+  /** The two sites are exchanging their roles (`matriarchctl swap-clusters`). */
   readonly isSwapping: boolean
   /** `null`: the local server does not answer in the role of its site. */
   readonly own: OwnEnd | null
@@ -74,8 +76,9 @@ export class OtherSiteWatch {
     const server = representative(round)
     const before = { standbyLsn: this.#standbyLsn, heard: this.#last?.round.own?.heard ?? null }
     const isAlive = own?.stream === 'connected' && before.heard !== null && own.heard !== before.heard
-    const mismatch = server && this.#mismatch(server, round)
-    const lag = mismatch === 'other_data' || mismatch === 'two_primaries' ? null : this.#measure(round, server, isAlive)
+    const mismatch = server && this.#roleOrDataFault(server, round)
+    const lag =
+      mismatch === 'other_data' || mismatch === 'two_primaries' ? null : this.#measureLag(round, server, isAlive)
     const hasAdvanced = before.standbyLsn === null || (this.#standbyLsn ?? 0) > before.standbyLsn
     const cause = faultOf(round, { server, mismatch, isAlive, isFed: isFed(own, lag, hasAdvanced) })
     const since = this.#fault?.cause === cause ? this.#fault.since : at
@@ -100,13 +103,13 @@ export class OtherSiteWatch {
     }
   }
 
-  #mismatch(server: AnsweringServer, round: SiteRound): SiteFault | null {
+  #roleOrDataFault(server: AnsweringServer, round: SiteRound): SiteFault | null {
     if (this.#isStandbySite && server.kind === 'standby') return 'no_primary'
     if (isForeign(server, round)) return 'other_data'
     return !this.#isStandbySite && server.kind === 'primary' && round.own ? 'two_primaries' : null
   }
 
-  #measure(round: SiteRound, server: AnsweringServer | null, isAlive: boolean): SiteLag | null {
+  #measureLag(round: SiteRound, server: AnsweringServer | null, hasStreamTraffic: boolean): SiteLag | null {
     const { at, own } = round
     const remote = server?.kind === (this.#isStandbySite ? 'primary' : 'standby') ? server.lsn : null
     const primaryLsn = this.#isStandbySite ? remote : (own?.lsn ?? null)
@@ -121,7 +124,8 @@ export class OtherSiteWatch {
     const lastReceived = this.#samples.findLastIndex(({ lsn }) => lsn <= standbyLsn)
     this.#samples = this.#samples.slice(Math.max(0, lastReceived))
     const ms = lastReceived < 0 ? null : Math.round(elapsedMs(this.#samples[1]?.at ?? at, at))
-    const bound = remote !== null ? null : this.#isStandbySite ? 'at_least' : isAlive ? null : 'at_most'
+    // Without an answer from the other site, the lag comes from older positions, and is only a bound unless the stream shows traffic.
+    const bound = remote !== null ? null : this.#isStandbySite ? 'at_least' : hasStreamTraffic ? null : 'at_most'
     return { bytes: Math.max(0, newest.lsn - standbyLsn), ms, bound }
   }
 
@@ -174,7 +178,7 @@ function isFed(own: OwnEnd | null, lag: SiteLag | null, hasAdvanced: boolean): b
   return hasAdvanced || (own.stream === 'connected' && lag.bytes === 0)
 }
 
-interface Signs {
+interface RoundFindings {
   readonly server: AnsweringServer | null
   readonly mismatch: SiteFault | null
   /**
@@ -182,11 +186,12 @@ interface Signs {
    * peer is silently lost.
    */
   readonly isAlive: boolean
+  /** The standby site gets WAL. */
   readonly isFed: boolean
 }
 
 /** `silent`: nothing is heard of the other site. `unasked`: it shows life, by the stream or by refusing a login, but gives no usable answer. */
-function faultOf({ answers }: SiteRound, { server, mismatch, isAlive, isFed }: Signs): SiteFault | null {
+function faultOf({ answers }: SiteRound, { server, mismatch, isAlive, isFed }: RoundFindings): SiteFault | null {
   if (!server) return isAlive || answers.some(({ kind }) => kind === 'refused') ? 'unasked' : 'silent'
   if (mismatch === 'no_primary' && isAlive) return 'unasked'
   return mismatch ?? (isFed ? null : 'no_wal')

@@ -11,7 +11,7 @@ const RECENT_MAX = 400
 const MERGED_MS = 180_000
 const MERGED_MAX = 480
 /** Samples are at least this far apart, because cycles follow each other at once during a failover. */
-const APART_MS = 1000
+const MIN_INTERVAL_MS = 1000
 /** A sample keeps only this many members, those with the most lag. */
 const MEMBERS_MAX = 12
 
@@ -24,8 +24,8 @@ interface Context {
 }
 
 /**
- * WAL rate and replication lag as one member measured them. It uses what the HA cycle has queried anyway. It is kept only in memory, so a restart
- * of the agent erases it.
+ * The history of the WAL rate and the replication lag for the dashboard's plots, as one member measured them. It uses what the HA cycle has queried
+ * anyway. It is kept only in memory, so a restart of the agent erases it.
  */
 export class WalHistory {
   #last: { readonly at: Instant; readonly lsn: number } | null = null
@@ -35,7 +35,7 @@ export class WalHistory {
   note(seen: Observation, context: Context): void {
     const last = this.#last
     const ms = last ? Math.round(elapsedMs(last.at, seen.at)) : 0
-    if (last && ms < APART_MS) return
+    if (last && ms < MIN_INTERVAL_MS) return
     const lsn = seen.inRecovery ? Math.max(seen.receivedLsn, seen.replayedLsn) : seen.primaryLsn
     this.#last = { at: seen.at, lsn }
     // After an outage or a rewind, the difference between two positions is no WAL rate.
@@ -54,10 +54,16 @@ export class WalHistory {
   /** Merges a sample into the older, coarser samples, which keep the peak of the lag and the sum of the WAL. */
   #merge(sample: WalSample): void {
     const last = this.#merged.at(-1)
-    const follows = last?.isPrimary === sample.isPrimary && Math.abs(sample.at - sample.ms - last.at) < APART_MS
-    if (follows && last.ms < MERGED_MS) {
+    const isContiguous =
+      last?.isPrimary === sample.isPrimary && Math.abs(sample.at - sample.ms - last.at) < MIN_INTERVAL_MS
+    if (isContiguous && last.ms < MERGED_MS) {
       const [ms, walBytes] = [last.ms + sample.ms, last.walBytes + sample.walBytes]
-      this.#merged[this.#merged.length - 1] = { ...sample, ms, walBytes, lag: worst([...last.lag, ...sample.lag]) }
+      this.#merged[this.#merged.length - 1] = {
+        ...sample,
+        ms,
+        walBytes,
+        lag: highestLags([...last.lag, ...sample.lag]),
+      }
     } else if (this.#merged.push(sample) > MERGED_MAX) this.#merged.shift()
   }
 }
@@ -74,14 +80,14 @@ function lagIn(seen: Observation, lsn: number, { name: own, members }: Context):
     const replayed = senders.get(name) ?? byKey
     return name === own || replayed === null ? [] : [{ member: name, bytes: Math.max(0, lsn - replayed) }]
   })
-  if (seen.walReceiver?.status !== 'streaming') return worst(others)
+  if (seen.walReceiver?.status !== 'streaming') return highestLags(others)
   // The upstream's samples are lost with its host, so a replica also records its own lag.
   const end = Math.max(lsn, seen.walReceiver.latestEndLsn ?? 0)
-  return worst([...others, { member: own, bytes: end - seen.replayedLsn }])
+  return highestLags([...others, { member: own, bytes: end - seen.replayedLsn }])
 }
 
 /** The highest lag of each member. */
-function worst(lag: readonly MemberLag[]): readonly MemberLag[] {
+function highestLags(lag: readonly MemberLag[]): readonly MemberLag[] {
   const ascending = lag.toSorted((a, b) => a.bytes - b.bytes)
   const highest = new Map(ascending.map((one) => [one.member, one]))
   return [...highest.values()].sort((a, b) => b.bytes - a.bytes).slice(0, MEMBERS_MAX)

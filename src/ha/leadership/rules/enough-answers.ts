@@ -36,6 +36,7 @@ export function areAnswersEnough(facts: RaceFacts): boolean {
   return candidate === name || (lostBytesIfPromoted(facts, position) <= 0 && !mayBeOutranked(facts))
 }
 
+/** In quorum mode, whether the votes so far prove that this member has every acknowledged commit. */
 function hasVotes(facts: RaceFacts): boolean {
   if (!isQuorumActive(facts)) return true
   const { view } = facts
@@ -56,8 +57,8 @@ function mayBeOutranked(facts: RaceFacts): boolean {
 }
 
 /**
- * Whether the race need not wait for every member. That is so after a fast failover in quorum mode, if this member needs the votes of fewer
- * than all other members.
+ * Whether an election need not wait for every member. That is so in quorum mode after a fast failover, which has revoked the old leader's lock, if
+ * this member needs the votes of fewer than all `others`.
  */
 export function mayDoWithoutSome(facts: RaceFacts, others: number): boolean {
   const { revokedLeader, trust, view, name } = facts

@@ -1,6 +1,9 @@
 /**
- * The rules that keep a standby from taking the free leader lock: an old primary may still take writes, or the standby lacks commits or could not
- * lead safely. Each rule says what it `prevents`. contests.ts puts them in order for each kind of election.
+ * The rules that keep a standby from taking the free leader lock, for which the standbys "race": an old primary may still take writes, or the standby
+ * lacks commits or could not lead safely. contests.ts puts them in order for each kind of election.
+ *
+ * Each rule says what it `prevents`. Its `judge` returns `null` to let the member go on, `standBack` to leave the lock to others, or a wait.
+ * `polling` asks for the next cycle sooner than `loop_wait`.
  */
 import { clusterTimeline } from '../../../cluster/keys/history.ts'
 import { isSyncMember } from '../../../cluster/keys/sync-state.ts'
@@ -37,27 +40,28 @@ export const consentFromBeforeTheStart: RaceRule = {
   judge(facts) {
     const { name, settings, view, agentStartedAt, now, answers } = facts
     if (!settings.failsafeMode || failsafeMembers(view) === null) return null
-    const unsure = possiblePrimaryWithoutStore(facts, name, answers)
-    if (unsure === null) return null
-    const text = `Was started less than ttl ago: ${unsure} may be a primary without a DCS, on what this member promised`
-    const because = `${unsure} may run as a primary in failsafe mode, on its consent from before it was started`
+    const possiblePrimary = possiblePrimaryWithoutStore(facts, name, answers)
+    if (possiblePrimary === null) return null
+    const text = `Was started less than ttl ago: ${possiblePrimary} may be a primary without a DCS, on what this member promised`
+    const because = `${possiblePrimary} may run as a primary in failsafe mode, on its consent from before it was started`
     return polling(now, waitAtMost('unknown to primary', agentStartedAt, facts, because, info(text)))
   },
 }
 
 /**
  * `unattended` is the old primary's server, which this member has probed directly because neither its agent nor a lease guard may have stopped it.
+ * Its `sign` says why it may still be a primary, `role` is what the probe found, and `isSlow` means that it seems alive but has not answered.
  */
 export const primaryWithoutAgent: Rule<Pick<RaceFacts, 'unattended' | 'settings' | 'now' | 'request' | 'answers'>> = {
   name: 'a primary that runs on without its agent is left alone',
   // Example: the agent of leader A was stopped in a pause, and the cluster was resumed. A's key expires, and A goes on taking writes.
   prevents: 'Two servers take writes: no guard stops the old one, and only the server itself can say that it is there.',
   judge({ unattended, settings, now, request, answers }) {
-    if (!unattended || isWithinLease(unattended, settings) || isAttended(unattended, answers)) return null
+    if (!unattended || isWithinLease(unattended, settings) || isAgentInCharge(unattended, answers)) return null
     const { name, sign, role, isSlow, silentMs } = unattended
     if (role === 'primary') {
-      const text = `Primary (${name}) is still alive without an agent: ${SIGNS[sign]}. Start its agent, or stop it`
-      const because = `${name} still is a primary without an agent, ${SIGNS[sign]}; start its agent, or stop it`
+      const text = `Primary (${name}) is still alive without an agent: ${SIGN_TEXTS[sign]}. Start its agent, or stop it`
+      const because = `${name} still is a primary without an agent, ${SIGN_TEXTS[sign]}; start its agent, or stop it`
       return polling(now, waitWithoutEnd('living primary', because, warning(text)))
     }
     // The DBA has resumed the cluster while a restore by hand still runs on the last leader. If that member's agent runs, it makes the server a
@@ -90,7 +94,7 @@ function isWithinLease({ sign, suspectedMs }: UnattendedServer, settings: RaceFa
 }
 
 /** An agent that answers reports the role of its server itself. A server that is stopped or about to start is expected to be silent. */
-function isAttended({ name, sign, role }: UnattendedServer, answers: RaceFacts['answers']): boolean {
+function isAgentInCharge({ name, sign, role }: UnattendedServer, answers: RaceFacts['answers']): boolean {
   const agent = answers.find((peer) => peer.name === name)
   if (sign !== 'lease-may-run' || !agent) return false
   return (
@@ -98,7 +102,7 @@ function isAttended({ name, sign, role }: UnattendedServer, answers: RaceFacts['
   )
 }
 
-const SIGNS: Readonly<Record<SignOfPrimary, string>> = {
+const SIGN_TEXTS: Readonly<Record<SignOfPrimary, string>> = {
   'lease-may-run': 'no lease guard has stopped it',
   'left-in-pause': 'it was left in pause',
   'no-lease-guard': 'its agent has no lease guard that would have stopped it',
@@ -110,7 +114,7 @@ export const primaryWithLease: typeof primaryWithoutAgent = {
   // Consul ends the session of leader A, whose agent hangs. The lock is free at once, and A takes writes until its guard stops it.
   prevents: 'Two servers take writes, because the DCS has ended a lock before its time.',
   judge({ unattended, answers, settings, now }) {
-    if (!unattended || !isWithinLease(unattended, settings) || isAttended(unattended, answers)) return null
+    if (!unattended || !isWithinLease(unattended, settings) || isAgentInCharge(unattended, answers)) return null
     const { name, role, isSlow, silentMs, hasLeaseLeft = false } = unattended
     if (role === 'primary') {
       const text = `Primary (${name}) still runs without an answer of its agent, and its lease may run too: waiting until it stops`
@@ -132,12 +136,12 @@ const primarySeenByOthers: RaceRule = {
   prevents: 'Two servers take writes, because the one standby that cannot reach the old primary takes it for lost.',
   judge({ answers, unattended, revokedLeader, now }) {
     const isStopped = unattended?.role === 'not-running' || unattended?.role === 'standby'
-    const known = unattended && (isStopped || isAttended(unattended, answers)) ? [unattended.name] : []
+    const known = unattended && (isStopped || isAgentInCharge(unattended, answers)) ? [unattended.name] : []
     // A revoked leader only counts as stopped, and was not asked.
-    const settled = [...known, ...stoppedAmong(answers)].filter((name) => name !== revokedLeader)
+    const accountedFor = [...known, ...stoppedAmong(answers)].filter((name) => name !== revokedLeader)
     const witness = answers
       .filter((peer) => peer.kind === 'reachable')
-      .find(({ seesPrimary }) => seesPrimary && !settled.includes(seesPrimary))
+      .find(({ seesPrimary }) => seesPrimary && !accountedFor.includes(seesPrimary))
     if (!witness) return null
     const because = `${witness.name} has seen ${witness.seesPrimary} run as a primary less than ttl ago; start its agent, or stop it`
     return polling(now, waitWithoutEnd('living primary', because, warning(`Not taking the lock: ${because}`)))
@@ -235,9 +239,9 @@ export const failsafeRecord: RaceRule = {
     if (!isLeftOut(facts, name)) return null
     // A member that is left out may still lead if the members in the record rule out such a primary. The record may come from a leader that was lost
     // before its promotion, and then only this member may have the data.
-    const unsure = possiblePrimaryWithoutStore(facts, name, answers)
-    if (unsure === null) return null
-    const because = `the failsafe record of the last leader does not name it, and ${unsure} may be a primary without a DCS`
+    const possiblePrimary = possiblePrimaryWithoutStore(facts, name, answers)
+    if (possiblePrimary === null) return null
+    const because = `the failsafe record of the last leader does not name it, and ${possiblePrimary} may be a primary without a DCS`
     return waitWithoutEnd('failsafe primary', because)
   },
 }

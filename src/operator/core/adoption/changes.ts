@@ -14,10 +14,10 @@ import { statefulSet } from '../objects/stateful-set.ts'
 import type { Settings } from '../settings.ts'
 
 /** Without these variables backups stop, or go to another repository. */
-const OF_BACKUPS =
+const BACKUP_VARIABLES =
   /^(WAL_\w+_BUCKET|WAL[EG]_\w+_PREFIX|WAL_BUCKET_SCOPE_SUFFIX|AWS_(ACCESS_KEY_ID|ENDPOINT)|GOOGLE_APPLICATION_CREDENTIALS|AZURE_STORAGE_\w+)$/
 /** If one of these variables changed, the new pods would not find the cluster, or could not log in. None is a secret, so they may be printed. */
-const OF_IDENTITY = ['PGUSER_SUPERUSER', 'PGUSER_STANDBY', 'KUBERNETES_SCOPE_LABEL', 'KUBERNETES_ROLE_LABEL']
+const IDENTITY_VARIABLES = ['PGUSER_SUPERUSER', 'PGUSER_STANDBY', 'KUBERNETES_SCOPE_LABEL', 'KUBERNETES_ROLE_LABEL']
 
 /** Lists how the pods of a running StatefulSet would change. The values of dropped variables are not printed, because they may be secrets. */
 export function podChanges(
@@ -34,10 +34,10 @@ export function podChanges(
   const [old, next] = [before, after].map((template) => listAt(template, 'spec', 'containers')[0])
   const variable = (container: Json | undefined, name: string): Json | undefined =>
     listAt(container, 'env').find((one) => textAt(one, 'name') === name)
-  const lost = missing(old, next, 'env')
+  const droppedVariables = missing(old, next, 'env')
   // Zalando's operator copies the entries of this ConfigMap and this Secret into `env`, while this operator refers to them.
   const hasSources = settings.pod_environment_configmap + settings.pod_environment_secret !== ''
-  const ofBackups = hasSources ? [] : lost.filter((name) => OF_BACKUPS.test(name))
+  const droppedBackupVariables = hasSources ? [] : droppedVariables.filter((name) => BACKUP_VARIABLES.test(name))
   const differs = (name: string, ...path: readonly string[]): readonly string[] => {
     const [from, to] = [old, next].map((container) => textAt(variable(container, name), ...path))
     return from && to && from !== to
@@ -52,9 +52,11 @@ export function podChanges(
     ...Object.entries(labelsOf(manifest, settings))
       .filter(([key, value]) => textAt(before, 'metadata', 'labels', key) !== value)
       .map(([key, value]) => `the pods lack the label ${key}=${value}: copy cluster_labels and cluster_name_label`),
-    ...[...OF_IDENTITY, 'WAL_S3_BUCKET', 'WAL_GS_BUCKET'].flatMap((name) => differs(name, 'value')),
+    ...[...IDENTITY_VARIABLES, 'WAL_S3_BUCKET', 'WAL_GS_BUCKET'].flatMap((name) => differs(name, 'value')),
     ...(isOurs ? [] : differs('PGPASSWORD_SUPERUSER', ...secretPath)),
-    ...(ofBackups.length > 0 ? [`backups would end without ${ofBackups.join(', ')}: copy their settings`] : []),
+    ...(droppedBackupVariables.length > 0
+      ? [`backups would end without ${droppedBackupVariables.join(', ')}: copy their settings`]
+      : []),
   ]
   const changes = [
     ...change('image (a rolling update with one switchover)', textAt(old, 'image'), textAt(next, 'image')),
@@ -74,7 +76,7 @@ export function podChanges(
     ...change('pod anti-affinity', antiAffinity(before), antiAffinity(after)),
     ...removed(
       hasSources ? 'variables, unless pod_environment_configmap or pod_environment_secret has them' : 'variables',
-      lost.filter((name) => !ofBackups.includes(name)),
+      droppedVariables.filter((name) => !droppedBackupVariables.includes(name)),
     ),
     ...removed(
       'containers',
@@ -82,7 +84,7 @@ export function podChanges(
     ),
     ...removed('mounts', missing(old, next, 'volumeMounts', 'mountPath')),
     ...removed('tolerations', missing(before['spec'], after['spec'], 'tolerations', 'key')),
-    ...removed('pod annotations', missingKeys(before, after)),
+    ...removed('pod annotations', droppedAnnotations(before, after)),
     ...listAt(after, 'spec', 'initContainers')
       .filter((one) => valueAt(one, 'securityContext', 'runAsUser') === undefined)
       .map(
@@ -104,7 +106,7 @@ export function serviceChanges(
     const before = find(name)
     if (!before) return []
     const [from = '', to = ''] = [before, after].map((service) => textAt(service, 'spec', 'type') || 'ClusterIP')
-    const unmanaged = missingKeys(before, withInheritance(after, manifest, settings)).filter(
+    const unmanaged = droppedAnnotations(before, withInheritance(after, manifest, settings)).filter(
       (key) => !key.startsWith('matriarch/'),
     )
     return [
@@ -138,7 +140,7 @@ function missing(before: Json | undefined, after: Json | undefined, list: string
     .filter((name) => !kept.includes(name))
 }
 
-function missingKeys(before: JsonObject, after: JsonObject): readonly string[] {
+function droppedAnnotations(before: JsonObject, after: JsonObject): readonly string[] {
   const kept = mapAt(after, 'metadata', 'annotations')
   return Object.keys(mapAt(before, 'metadata', 'annotations')).filter((key) => !(key in kept))
 }

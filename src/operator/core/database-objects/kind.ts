@@ -1,3 +1,7 @@
+/**
+ * The CustomResourceDefinition of `Database`, by which a user asks the operator for a database with its schemas, roles and extensions in an existing
+ * cluster.
+ */
 import type { JsonObject } from '../../../cluster/text/json.ts'
 import { CLUSTER_NAME, NAME_MAX } from '../manifest/manifest.ts'
 

@@ -5,8 +5,8 @@ import { appliedSecret, secretOf } from '../names.ts'
 import type { Settings } from '../settings.ts'
 
 /**
- * The defaults for pod templates have numbered versions, called generations. This annotation says which one a template has. A user may pin it in
- * `spec.podAnnotations`.
+ * A changed default in the pod template would replace every pod when the operator is upgraded. So the defaults have numbered versions, called
+ * generations, and this annotation says which one a template has. A user may pin it in `spec.podAnnotations`.
  */
 const GENERATION = 'operator.matriarch/defaults'
 const THIRD = '3'
@@ -26,7 +26,7 @@ function generationOf({ spec }: Manifest, before: JsonObject | undefined): strin
   return spec.pod.annotations[GENERATION] ?? inForce
 }
 
-/** Tells whether this operator, in any release, has made a pod or a template. */
+/** Tells whether this operator, in any release, has made a pod or a template. It is recognized by a variable that Zalando's operator lacks. */
 export function isOwnTemplate(template: JsonObject | undefined): boolean {
   const variables = listAt(listAt(template, 'spec', 'containers')[0], 'env')
   return variables.some((one) => textAt(one, 'name') === 'RESTAPI_ROUTER_PASSWORD')
@@ -38,12 +38,11 @@ export function hasCurrentDefaults(manifest: Manifest, before: JsonObject | unde
 }
 
 /**
- * Applies the third and fourth generations of defaults to the members' StatefulSet. From the third on, pods get no variables for the namespace's
- * Services. They also start with the system passwords that the server has, not with those of a Secret whose change was refused or is still to be
- * applied.
- * Only in the fourth does `prefer_remote` make each member's node its site, because an older cluster may have that setting already and must not
- * restart for it. Such a cluster moves from the third generation, that of release 5.2, to the fourth with its next image, which replaces the pods
- * anyway.
+ * Applies the third and fourth generations of defaults to the members' StatefulSet.
+ * - Third (release 5.2): pods get no variables for the namespace's Services. They also start with the system passwords that the server has, not with
+ *   those of a Secret whose change was refused or is still to be applied.
+ * - Fourth: with `synchronous_cross_site: prefer_remote`, each member's node is its site. An older cluster may have that setting already and must not
+ *   restart for it, so it moves from the third generation to the fourth only with its next image, which replaces the pods anyway.
  */
 export function withNewestDefaults(
   set: JsonObject,
@@ -62,7 +61,7 @@ export function withNewestDefaults(
     [secretOf(manifest, settings.super_username, settings), 'superuser'],
     [secretOf(manifest, settings.replication_username, settings), 'replication'],
   ])
-  const asApplied = (variable: Json): Json => {
+  const withAppliedPassword = (variable: Json): Json => {
     const source = mapAt(variable, 'valueFrom', 'secretKeyRef')
     const key = source['key'] === 'password' && keys.get(textAt(source, 'name'))
     return key
@@ -77,7 +76,7 @@ export function withNewestDefaults(
       ...(mayNeedServiceLinks(manifest) ? {} : { enableServiceLinks: false }),
       containers: listAt(spec, 'containers').map((one) => ({
         ...mapAt(one),
-        env: [...listAt(one, 'env').map(asApplied), ...(textAt(one, 'name') === 'postgres' ? site : [])],
+        env: [...listAt(one, 'env').map(withAppliedPassword), ...(textAt(one, 'name') === 'postgres' ? site : [])],
       })),
     },
   }

@@ -1,3 +1,4 @@
+/** Finds out from a pod's status why it does not run, so that the cluster's status can quote the reason. */
 import type { Json, JsonObject } from '../../../cluster/text/json.ts'
 import { listAt, textAt, valueAt } from '../fields.ts'
 
@@ -5,13 +6,13 @@ const TEXT_MAX = 300
 
 /** Quotes Kubernetes' reason for not running a pod, such as no node with room or a missing image. It returns `null` if there is none. */
 export function podTrouble(pod: JsonObject): string | null {
-  const words = (state: Json | undefined): string =>
+  const reasonText = (state: Json | undefined): string =>
     [textAt(state, 'reason'), textAt(state, 'message')].filter(Boolean).join(': ').slice(0, TEXT_MAX)
   const unscheduled = listAt(pod, 'status', 'conditions').filter(
     (one) => textAt(one, 'type') === 'PodScheduled' && textAt(one, 'status') === 'False',
   )
-  const waiting = containersIn(pod).map((one) => crashOf(one) ?? words(valueAt(one, 'state', 'waiting')))
-  return [...unscheduled.map(words), ...waiting].find(Boolean) ?? null
+  const waiting = containersIn(pod).map((one) => crashOf(one) ?? reasonText(valueAt(one, 'state', 'waiting')))
+  return [...unscheduled.map(reasonText), ...waiting].find(Boolean) ?? null
 }
 
 /** Describes the crash of a container that has ended and does not run, or has only just been restarted. */
@@ -29,14 +30,14 @@ function crashOf(container: Json): string | null {
 }
 
 /** A restarted container has to run for this long before it counts as working. */
-const STEADY_MS = 30_000
+const STABLE_AFTER_MS = 30_000
 
 /** Describes the crash of a container that has only just been restarted. Between two crashes its pod is ready and shows no error. */
 export function recentCrash(pod: JsonObject, nowMs: number): string | null {
   const crashed = containersIn(pod).find(
     (one) =>
       valueAt(one, 'lastState', 'terminated') &&
-      nowMs - Date.parse(textAt(one, 'state', 'running', 'startedAt')) < STEADY_MS,
+      nowMs - Date.parse(textAt(one, 'state', 'running', 'startedAt')) < STABLE_AFTER_MS,
   )
   return crashed ? crashText(crashed, valueAt(crashed, 'lastState', 'terminated')) : null
 }

@@ -1,4 +1,7 @@
-/** Kubernetes admits a pod whose Secret, ConfigMap or claim is missing, and then never starts it. */
+/**
+ * Checks the objects that a new pod template refers to, before a running pod is replaced. Kubernetes admits a pod whose Secret, ConfigMap or volume
+ * claim is missing, and then never starts it.
+ */
 import type { Json, JsonObject } from '../../../cluster/text/json.ts'
 import { listAt, mapAt, textAt, valueAt } from '../fields.ts'
 import { containersOf } from './quota.ts'
@@ -48,8 +51,8 @@ function keysOf(source: Json | undefined): readonly string[] {
 const SECRETS_STORE = 'secrets-store.csi.k8s.io'
 
 /**
- * Tells whether a pod of this template may itself bring about what it needs. The Secrets Store CSI driver creates a Secret only once a pod mounts
- * its volume, and labels it. An existing Secret without that label is not the driver's, so the driver will not add a key to it.
+ * Tells whether the missing object may appear once a pod of this template starts. The Secrets Store CSI driver creates a Secret only when a pod
+ * mounts its volume, and labels it. An existing Secret without that label is not the driver's, so the driver will not add a key to it.
  * @param object the needed object, or `null` if it does not exist
  */
 export function mayComeWithPod(template: JsonObject, { kind }: Need, object: JsonObject | null): boolean {

@@ -39,22 +39,24 @@ export interface Team {
 
 /** Lists the teams whose members get a role in the clusters of the team `owner`. That name may be empty. Mappings are transitive. */
 export function teamsOf(owner: string, mappings: TeamMappings, settings: Settings): readonly Team[] {
-  const reached = (edges: ReadonlyMap<string, readonly string[]>): readonly string[] => {
+  const reachableTeams = (edges: ReadonlyMap<string, readonly string[]>): readonly string[] => {
     const found = new Set([owner])
     for (const team of found) for (const next of edges.get(team) ?? []) found.add(next)
     return owner === '' ? [] : [...found].slice(1)
   }
   const superusers = new Set([
     ...listOf(settings.postgres_superuser_teams),
-    ...(settings.enable_postgres_team_crd_superusers ? reached(mappings.additionalSuperuserTeams) : []),
+    ...(settings.enable_postgres_team_crd_superusers ? reachableTeams(mappings.additionalSuperuserTeams) : []),
     ...(settings.enable_team_superuser ? [owner] : []),
   ])
-  return [...new Set([owner, ...superusers, ...reached(mappings.additionalTeams)])].filter(Boolean).map((name) => ({
-    name,
-    isSuperuser: superusers.has(name),
-    isMapped: FIELDS.some((field) => mappings[field].has(name)),
-    additionalMembers: mappings.additionalMembers.get(name) ?? [],
-  }))
+  return [...new Set([owner, ...superusers, ...reachableTeams(mappings.additionalTeams)])]
+    .filter(Boolean)
+    .map((name) => ({
+      name,
+      isSuperuser: superusers.has(name),
+      isMapped: FIELDS.some((field) => mappings[field].has(name)),
+      additionalMembers: mappings.additionalMembers.get(name) ?? [],
+    }))
 }
 
 export function teamDefinition(): JsonObject {

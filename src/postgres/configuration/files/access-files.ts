@@ -8,7 +8,7 @@ import type { LocalAddress } from '../../connection/local-address.ts'
 import { fileModeFor, readText, updateFile } from '../../files.ts'
 import { type Parameters, valueOf } from '../wanted/parameters.ts'
 
-/** The access files, whose lines the user can give in the configuration (spec postgres.md 2.6). */
+/** The access files, which say who may log in. The agent writes one if the user gives its lines in the configuration (spec postgres.md 2.6). */
 const FILES = {
   'pg_hba.conf': { parameter: 'hba_file', key: 'pgHba', since: 0 },
   'pg_ident.conf': { parameter: 'ident_file', key: 'pgIdent', since: 0 },

@@ -48,15 +48,16 @@ export function following(upstream: Upstream | null, { config, recoveryConf, use
     // Of several hosts, only the primary has the slot.
     target_session_attrs: remote?.host?.includes(',') && slot ? 'read-write' : (login['target_session_attrs'] ?? ''),
   }
-  const own: Parameters = new Map([...recoveryConf].filter(([name]) => !isChosenByAgent(name)))
-  const restore = valueOf(own, 'restore_command')
-  const ownOr = (name: string, ofUpstream?: string | null): string | null => ofUpstream || (valueOf(own, name) ?? null)
-  const settings = withParameters(own, {
+  const userSettings: Parameters = new Map([...recoveryConf].filter(([name]) => !isChosenByAgent(name)))
+  const restore = valueOf(userSettings, 'restore_command')
+  const upstreamOrUserValue = (name: string, ofUpstream?: string | null): string | null =>
+    ofUpstream || (valueOf(userSettings, name) ?? null)
+  const settings = withParameters(userSettings, {
     ...STANDBY_DEFAULTS,
     primary_slot_name: connection && (slot ? slotName(slot) : ''),
     restore_command: (remote ?? member)?.restoreCommand || (restore === undefined ? null : wrapped(restore, version)),
-    archive_cleanup_command: ownOr('archive_cleanup_command', (remote ?? member)?.archiveCleanupCommand),
-    recovery_min_apply_delay: ownOr('recovery_min_apply_delay', remote?.recoveryMinApplyDelay),
+    archive_cleanup_command: upstreamOrUserValue('archive_cleanup_command', (remote ?? member)?.archiveCleanupCommand),
+    recovery_min_apply_delay: upstreamOrUserValue('recovery_min_apply_delay', remote?.recoveryMinApplyDelay),
   })
   const conninfo = (passfile: string): string =>
     connection ? printConninfo({ ...connection, ...('password' in connection && { passfile }) }, version) : ''

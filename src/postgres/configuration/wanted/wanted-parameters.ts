@@ -38,11 +38,11 @@ const RULES: readonly ((given: Parameters, member: Member) => Changes)[] = [
 export function wantedParameters(member: Member): WantedParameters {
   const { postgresql } = member.config
   const given = [...parametersFrom(postgresql.parameters)]
-  const ofServer: Parameters = new Map(given.filter(([name]) => !isRecoverySetting(name)))
-  const ofRecovery = given.filter(([name]) => isRecoverySetting(name))
+  const serverParameters: Parameters = new Map(given.filter(([name]) => !isRecoverySetting(name)))
+  const recoveryParameters = given.filter(([name]) => isRecoverySetting(name))
   return {
-    parameters: RULES.reduce((so, rule) => withParameters(so, rule(so, member)), ofServer),
-    recoveryConf: withTodaysNames(new Map([...parametersFrom(postgresql.recoveryConf), ...ofRecovery])),
+    parameters: RULES.reduce((soFar, rule) => withParameters(soFar, rule(soFar, member)), serverParameters),
+    recoveryConf: withTodaysNames(new Map([...parametersFrom(postgresql.recoveryConf), ...recoveryParameters])),
   }
 }
 
