@@ -1,3 +1,6 @@
+// The REST server decides nothing itself. This file builds `AgentControl`, through which its handlers read the member's state and pass requests, such
+// as a restart or a reinitialization, to the HA code.
+
 import type { Tags } from '../cluster/keys/tags.ts'
 import { syncMode } from '../cluster/settings/settings.ts'
 import type { DivergedWal } from '../cluster/wal/diverged-wal.ts'
@@ -60,7 +63,7 @@ const conditionsOf = (
   restartPending: request.restartPending ?? false,
 })
 
-/** What the REST server sees of the agent, and what it may ask of it. */
+/** Most operations only delegate, to one of `parts` or to a function of ha/. */
 export function createControl(parts: ControlParts): AgentControl {
   const { ha, loop, observer } = parts
   const { memory, dcs } = ha
@@ -81,6 +84,7 @@ export function createControl(parts: ControlParts): AgentControl {
     journal: parts.journal,
     knownMembers: () => knownMembers(ha),
     noteRequest: (request) => saw(ha, 'REST request', request),
+    // A primary that suspects its own stall asks this member to probe it.
     probe: new Witness(ha).answer,
     wake: loop.wake,
     reload: parts.requestReload,
@@ -145,7 +149,7 @@ function memberStatus({
 }: ControlParts): MemberStatus {
   const { memory, actions, postgres, configuration, sql, fence, name, problems } = ha
   const { store, position, report, settings } = memory
-  const { view, proof, isIncomplete, ...ofVote } = voterFacts(ha)
+  const { view, proof, isIncomplete, ...voteFields } = voterFacts(ha)
   return {
     name,
     scope,
@@ -181,7 +185,7 @@ function memberStatus({
     walOnDisk: memory.start.walOnDisk,
     walProof: proof,
     isIncomplete,
-    ...ofVote,
+    ...voteFields,
     wait: memory.wait,
     localTimeline: position.timeline,
     onDeadTimeline: isOnDeadTimeline(ha),

@@ -38,7 +38,9 @@ export interface AgentParts {
   /** Called when the credentials or certificates for calls to other members have changed. */
   readonly reconnectPeers: (config: Config) => void
   readonly fence: Fence
+  /** The lease guard of fast failover, which suspends PostgreSQL when the primary's short peer lease expires. */
   readonly peerGuard: PeerLeaseGuard
+  /** Measures how many milliseconds the guard takes to suspend a server on this host, or says why that is unknown. */
   readonly timeGuard: () => Promise<number | string>
   /** Called when the configuration of the fence, or the lease that it watches, has changed. */
   readonly reconfigureFence: () => Promise<void>
@@ -52,5 +54,6 @@ export interface AgentParts {
     /** Flushes the journal, and gives up soon if the disk hangs. */
     readonly close: () => Promise<void>
   }
+  /** Reports the agent's state to systemd. */
   readonly service: ServiceState
 }

@@ -1,3 +1,6 @@
+// Runs a witness: a voter of the embedded Raft on a host without PostgreSQL, which gives two servers a majority when one is lost. It also votes in
+// fast failover, and answers `matriarchctl certificates`. `matriarch raft-controller` is the command that starts one.
+
 import { randomUUID } from 'node:crypto'
 import { isObject, type JsonObject } from '../cluster/text/json.ts'
 import { readEnvironment } from '../config/environment.ts'
@@ -18,7 +21,7 @@ import { systemRandom } from '../system/random.ts'
 import { serviceState } from './systemd.ts'
 
 /** The interval at which the witness checks whether its Raft node has failed. */
-const LOOK_MS = 1000
+const CHECK_MS = 1000
 /** A witness that still waits for its Raft group logs the reason after this time, and then at each interval. */
 const FIRST_NOTICE_MS = 5000
 const NOTICE_INTERVAL_MS = 60_000
@@ -36,7 +39,7 @@ export async function runController(configPath: string | null): Promise<number> 
     files: realFiles,
     needsSecret: ([section]) => section === 'raft',
   })
-  if (loaded.kind === 'broken') return complain(loaded.problems)
+  if (loaded.kind === 'broken') return printProblems(loaded.problems)
   return runWitness(loaded.local.document)
 }
 
@@ -47,7 +50,7 @@ export async function runController(configPath: string | null): Promise<number> 
 export async function runWitness(document: JsonObject): Promise<number> {
   const store = storeConfig({ raft: document['raft'] ?? {} })
   const parsed = parseRaftOptions(store.section)
-  if (parsed.kind === 'problems') return complain(parsed.problems)
+  if (parsed.kind === 'problems') return printProblems(parsed.problems)
   const { selfAddress, ...rest } = parsed.options
   if (selfAddress === null) return fail('raft.self_addr is missing: a voter needs an address')
 
@@ -89,14 +92,14 @@ export async function runWitness(document: JsonObject): Promise<number> {
   process.on('SIGHUP', () => log.info('raft: nothing of the configuration of a voter can be changed while it runs'))
   log.info(`raft: voting as ${selfAddress}`)
   serviceState(process.env, systemClock, log).runs()
-  const exit = await watch(started.node, log, end.signal)
+  const exit = await waitForExit(started.node, log, end.signal)
   await started.node.stop()
   await logging.flush()
   return exit
 }
 
-async function watch(node: RaftNode, log: { info(text: string): void }, signal: AbortSignal): Promise<number> {
-  for (let waitedMs = 0; !signal.aborted; waitedMs += LOOK_MS) {
+async function waitForExit(node: RaftNode, log: { info(text: string): void }, signal: AbortSignal): Promise<number> {
+  for (let waitedMs = 0; !signal.aborted; waitedMs += CHECK_MS) {
     if (node.failure !== null) return 1
     const { arrival } = node
     if (
@@ -104,12 +107,12 @@ async function watch(node: RaftNode, log: { info(text: string): void }, signal: 
       (waitedMs === FIRST_NOTICE_MS || (waitedMs > 0 && waitedMs % NOTICE_INTERVAL_MS === 0))
     )
       log.info(`The Raft group is not available yet: ${arrival.reason}`)
-    await systemClock.sleep(LOOK_MS, signal)
+    await systemClock.sleep(CHECK_MS, signal)
   }
   return 0
 }
 
-function complain(problems: readonly Problem[]): number {
+function printProblems(problems: readonly Problem[]): number {
   for (const problem of problems) process.stderr.write(`${printProblem(problem)}\n`)
   return 1
 }

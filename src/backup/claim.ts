@@ -49,7 +49,10 @@ async function readEndedWriter(guard: string): Promise<Pick<Claimant, 'endedWrit
   return backup === undefined ? {} : { endedWriter: { timeline: Number(timeline), backup } }
 }
 
-/** @returns `null` if the data is not a copy of another cluster */
+/**
+ * Reads the local facts about this cluster as a claimant, which is a copy that wants to write to the repository. Returns `null` if the data is not a
+ * copy of another cluster.
+ */
 export async function readClaimant(dataDir: string, parameters: JsonObject): Promise<Claimant | null> {
   const mark = await readCopyMark(dataDir)
   if (!mark) return null
@@ -65,7 +68,7 @@ export async function readClaimant(dataDir: string, parameters: JsonObject): Pro
 }
 
 type ClaimTool = Pick<BackupTool, 'name' | 'archive' | 'writers'>
-type Given = Claimant & Pick<ClaimFacts, 'takeOverMs' | 'nowMs'> & { readonly repository: Repository }
+type ClaimInput = Claimant & Pick<ClaimFacts, 'takeOverMs' | 'nowMs'> & { readonly repository: Repository }
 
 /**
  * A bid announces that a cluster wants to write to the repository. It is the cluster's ID in reverse, and is listed among the writers so that
@@ -79,15 +82,18 @@ export class RepositoryClaim {
   /** The writers and bids that the last `examine` found, without this cluster's own bid. */
   #others: readonly string[] = []
   /** The last listing of the writers and the archive, and since when it has been the same. */
-  #seen = { state: '', since: 0 }
+  #lastListing = { state: '', since: 0 }
 
   /** @param now a monotonic clock */
   constructor(now: () => number) {
     this.#now = now
   }
 
-  /** Reads what `judgeClaim` needs to know. It writes nothing. */
-  async examine(tool: ClaimTool, given: Given, signal: AbortSignal): Promise<Claim> {
+  /**
+   * Decides whether this cluster may write to the repository, without writing anything. The archive is listed only if the list of writers does not
+   * settle that. `unchangedMs` then says for how long no other cluster has been seen to write.
+   */
+  async examine(tool: ClaimTool, given: ClaimInput, signal: AbortSignal): Promise<Claim> {
     const unreadable = (reason: string): Claim => ({
       kind: 'refused',
       reason: `the repository cannot be read: ${reason}`,
@@ -102,8 +108,8 @@ export class RepositoryClaim {
     const use = await archiveUse(tool, given.repository, signal)
     if (typeof use === 'string') return unreadable(use)
     const state = JSON.stringify([writers, use])
-    if (state !== this.#seen.state) this.#seen = { state, since: this.#now() }
-    return judgeClaim({ ...facts, use, unchangedMs: this.#now() - this.#seen.since })
+    if (state !== this.#lastListing.state) this.#lastListing = { state, since: this.#now() }
+    return judgeClaim({ ...facts, use, unchangedMs: this.#now() - this.#lastListing.since })
   }
 
   /**

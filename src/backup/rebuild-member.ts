@@ -30,6 +30,7 @@ export async function emptyPlaceObstacle(dataDir: string): Promise<string | null
 /** The leftovers of an interrupted run can be deleted, because they came from the repository and no client has written to them. */
 export async function removeUnfinished(place: CopyPlace): Promise<void> {
   if (!existsSync(place.dataDir)) return
+  // Signal 0 only tests whether the temporary server of that run is still alive.
   if (signalCopy(place.dataDir, 0)) await stopCopy(place, 'immediate')
   await removeCopy(place)
 }

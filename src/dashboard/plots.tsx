@@ -1,3 +1,6 @@
+// The dashboard's two SVG plots over time: the replication lag of each standby, and the rate at which WAL is written. `Scale` is their time axis, and
+// `top` is the value at the upper edge of a plot.
+
 import type { ComponentChildren } from 'preact'
 import { bytesText } from '../cluster/text/quantities.ts'
 import { type Histories, type Point, replicationLag, walRate } from '../diagnostics/status/views/wal-series.ts'
@@ -21,7 +24,7 @@ export function LagPlot({ scale, histories, members }: PlotProps & { readonly me
     .filter(({ points }) => points.length > 0)
   const worst = all.toSorted((a, b) => peakOf(b.points) - peakOf(a.points)).slice(0, LINES_MAX)
   const lines = all.filter((one) => worst.includes(one))
-  const top = topOf(peakOf(worst[0]?.points ?? []))
+  const top = axisMaximum(peakOf(worst[0]?.points ?? []))
   const styleOf = (name: string, i: number): string =>
     `series s${members.length > LINES_MAX ? i : members.indexOf(name)}`
   return (
@@ -44,7 +47,7 @@ export function LagPlot({ scale, histories, members }: PlotProps & { readonly me
         <path
           key={name}
           class={styleOf(name, i)}
-          d={runsOf(points)
+          d={splitAtGaps(points)
             .map((run) => lineOf(run, scale, top))
             .join('')}
         />
@@ -55,7 +58,7 @@ export function LagPlot({ scale, histories, members }: PlotProps & { readonly me
 
 export function RatePlot({ scale, histories }: PlotProps) {
   const points = walRate(histories).filter((one) => overlaps(one, scale))
-  const top = topOf(peakOf(points))
+  const top = axisMaximum(peakOf(points))
   return (
     <Plot
       title="WAL rate"
@@ -67,7 +70,7 @@ export function RatePlot({ scale, histories }: PlotProps) {
     >
       <path
         class="area"
-        d={runsOf(points)
+        d={splitAtGaps(points)
           .map((run) => areaOf(run, scale, top))
           .join('')}
       />
@@ -85,12 +88,12 @@ function Plot(props: {
   readonly children: ComponentChildren
 }) {
   const { title, scale, top, unit, isEmpty, legend, children } = props
-  const absence = current().histories.size === 0 ? 'no member has sent its samples yet' : 'no samples in this period'
+  const emptyText = current().histories.size === 0 ? 'no member has sent its samples yet' : 'no samples in this period'
   return (
     <figure class="plot" aria-label={title}>
       <figcaption>
         <h3>{title}</h3>
-        <ul class="legend">{isEmpty ? <li>{absence}</li> : legend}</ul>
+        <ul class="legend">{isEmpty ? <li>{emptyText}</li> : legend}</ul>
       </figcaption>
       <div class="levels" aria-hidden="true">
         {[top, top / 2, 0].map((value) => (
@@ -114,7 +117,7 @@ function peakOf(points: readonly Point[]): number {
 }
 
 /** A round number above the peak, whose half is round too. */
-function topOf(peak: number): number {
+function axisMaximum(peak: number): number {
   const power = 10 ** Math.floor(Math.log10(Math.max(peak, TOP_MIN)))
   return ([1, 2, 4, 6].find((factor) => factor * power >= peak) ?? 10) * power
 }
@@ -127,7 +130,7 @@ function readout(points: readonly Point[], { cursor }: Scale, unit: string): str
 }
 
 /** Splits the points where a sample is missing, because a line across the gap would suggest values. */
-function runsOf(points: readonly Point[]): readonly (readonly Point[])[] {
+function splitAtGaps(points: readonly Point[]): readonly (readonly Point[])[] {
   const runs: Point[][] = []
   for (const point of points) {
     const run = runs.at(-1)

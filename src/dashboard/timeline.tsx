@@ -1,3 +1,6 @@
+// The dashboard's chart of the members' roles over time. Each member has a lane, which is a row of stretches: periods in which it had one role
+// (`part`).
+
 import { inferredLane, laneUntil, type Stretch } from '../diagnostics/incidents/lanes.ts'
 import type { ClusterState, MemberState } from '../diagnostics/status/state.ts'
 import { replicationLag } from '../diagnostics/status/views/wal-series.ts'
@@ -6,7 +9,7 @@ import type { Model } from './model.ts'
 import { Axis, Canvas, overlaps, percentAt, type Scale } from './scale.tsx'
 
 /** Each role has its own bar height or pattern, so that it can be told apart without colour. Heights are percent of a member's row. */
-const PARTS: Readonly<Record<Stretch['part'], { readonly word: string; readonly height: number }>> = {
+const ROLE_BARS: Readonly<Record<Stretch['part'], { readonly word: string; readonly height: number }>> = {
   leads: { word: 'leader', height: 76 },
   follows: { word: 'replica', height: 24 },
   busy: { word: 'in transition', height: 50 },
@@ -26,7 +29,7 @@ export function Timeline(props: { readonly model: Model; readonly state: Cluster
               <svg aria-hidden="true">
                 <Bar part={part} left={0} right={100} />
               </svg>
-              {PARTS[part].word}
+              {ROLE_BARS[part].word}
             </li>
           ))}
         </ul>
@@ -50,6 +53,7 @@ export function Timeline(props: { readonly model: Model; readonly state: Cluster
   )
 }
 
+/** A member's lane comes from its own journal. Without that, it is inferred from the other members' journals and from the replication lag. */
 function laneFor({ name, answers, silentForMs }: MemberState, model: Model, state: ClusterState): readonly Stretch[] {
   const { lanes, events, histories } = model
   const downSince = answers ? null : state.at - (silentForMs ?? 0)
@@ -64,7 +68,7 @@ function laneFor({ name, answers, silentForMs }: MemberState, model: Model, stat
 function Lane(props: { readonly name: string; readonly lane: readonly Stretch[]; readonly scale: Scale }) {
   const { name, lane, scale } = props
   const shown = lane.filter((one) => overlaps(one, scale))
-  const words = shown.slice(-6).map(wordsOf).join(', ')
+  const words = shown.slice(-6).map(stretchText).join(', ')
   return (
     <>
       <b class="name" title={name}>
@@ -77,7 +81,7 @@ function Lane(props: { readonly name: string; readonly lane: readonly Stretch[];
             part={one.part}
             left={percentAt(scale, one.from)}
             right={percentAt(scale, one.until)}
-            title={wordsOf(one)}
+            title={stretchText(one)}
           />
         ))}
       </Canvas>
@@ -92,7 +96,7 @@ function Bar(props: {
   readonly title?: string
 }) {
   const { part, left, right, title } = props
-  const { height } = PARTS[part]
+  const { height } = ROLE_BARS[part]
   const x = Math.max(-1, left)
   const width = Math.max(0.2, Math.min(101, right) - x)
   return (
@@ -102,6 +106,6 @@ function Bar(props: {
   )
 }
 
-function wordsOf({ part, from, until }: Stretch): string {
-  return `${PARTS[part].word} ${clock(from)} to ${clock(until)}`
+function stretchText({ part, from, until }: Stretch): string {
+  return `${ROLE_BARS[part].word} ${clock(from)} to ${clock(until)}`
 }

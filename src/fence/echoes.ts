@@ -11,8 +11,8 @@ import type { Echo, EchoTerms } from '../ports/peer-lease.ts'
 import { raiseAutogroup } from '../system/priority.ts'
 
 /**
- * The layout of the 8-byte words in the file of the peer lease, as in fence/guard.c. Each has a 6-byte value and a 2-byte checksum. Earlier releases
- * leave these bytes at 0.
+ * The lease file consists of 8-byte words, each a 6-byte value and a 2-byte checksum, as in fence/guard.c. This is the offset of the word that says
+ * how many voters it takes to renew the lease. Earlier releases leave the words of this module at 0.
  */
 const NEEDED_AT = 120
 /** Each voter has three times: when its echoes may begin, and where its lease ends by its last heartbeat and by its last echo. */
@@ -35,7 +35,10 @@ export interface EchoFile {
   readonly needed: number
 }
 
-/** Hands the client to a new process of the guard. Close the result before the file. */
+/**
+ * Starts a guard process that sends the echoes to one voter, through the pipes of `client`. The result's `permit` sets from when the guard may send
+ * them. Close the result before the lease file.
+ */
 export function startEcho(
   program: string,
   { fd, offsetMs, needed }: EchoFile,
@@ -44,7 +47,7 @@ export function startEcho(
 ): Echo {
   const { voter, intervalMs, leaseMs, graceMs } = terms
   const { session, statements, answers } = client
-  // The permission of this voter's last session must not pass to the new one.
+  // The new session must not send echoes on the `permit` of this voter's previous session.
   writeWords(fd, wordAt(voter, ECHO_FROM), [0])
   writeWords(fd, NEEDED_AT, [needed])
   const args = ['--echo', session.pid, voter, intervalMs, leaseMs, graceMs].map(String)
@@ -73,7 +76,7 @@ export function startEcho(
   }
 }
 
-/** The moment on the guard's clock until which enough voters give a lease, with their echoes. It is 0 without echoes. */
+/** The time on the guard's clock until which the needed number of voters have granted the lease, by heartbeat or by echo. It is 0 without echoes. */
 export function echoedUntil(fd: number): number {
   const bytes = Buffer.alloc(wordAt(VOTERS_MAX, 0))
   readSync(fd, bytes, 0, bytes.length, 0)

@@ -4,7 +4,7 @@ import { ForeignFileError } from './own-file.ts'
 import { checkOwnFolder, ownFolder } from './own-folder.ts'
 
 /** Another user can create any number of folders with a matching name, so the search is limited. */
-const LOOKED_AT_MAX = 1000
+const FOLDERS_CHECKED_MAX = 1000
 
 export interface OwnPlace {
   readonly path: string
@@ -40,7 +40,7 @@ export function usualFolder(base: string, uid = process.geteuid?.() ?? 0): strin
 async function randomFolders(usual: string): Promise<readonly string[]> {
   const names = (await readdir(dirname(usual)).catch(() => [])).filter((name) => name.startsWith(`${basename(usual)}-`))
   const folders: string[] = []
-  for (const name of names.slice(0, LOOKED_AT_MAX)) {
+  for (const name of names.slice(0, FOLDERS_CHECKED_MAX)) {
     const folder = await checkOwnFolder(join(dirname(usual), name)).catch(() => null)
     if (folder !== null) folders.push(folder)
   }

@@ -17,17 +17,17 @@ import type { Cycle, Ha } from './world.ts'
 
 export const NO_POSITION: OwnPosition = { lsn: null, previousLsn: null, timeline: null, proof: null, measuring: null }
 
-type Known = Pick<Memory, 'position'>
+type PositionMemory = Pick<Memory, 'position'>
 
 /** What a query of the local server needs. */
 export type ServerScope = Pick<Cycle, 'postgres' | 'sql' | 'memory' | 'signal'>
 
-function change(memory: Known, changes: Partial<OwnPosition>): void {
+function change(memory: PositionMemory, changes: Partial<OwnPosition>): void {
   memory.position = { ...memory.position, ...changes }
 }
 
 /** Remembers the position of the previous cycle, from which an election sees whether WAL still arrives. */
-export function beginCycle(memory: Known): void {
+export function beginCycle(memory: PositionMemory): void {
   change(memory, { previousLsn: memory.position.lsn })
 }
 
@@ -35,10 +35,10 @@ export function beginCycle(memory: Known): void {
 export async function observation(c: ServerScope): Promise<Observation | null> {
   if (!c.postgres.isAlive()) return null
   const outcome = await c.sql.observe(c.signal)
-  return outcome.kind === 'observed' ? remembered(c.memory, outcome.observation) : null
+  return outcome.kind === 'observed' ? rememberPosition(c.memory, outcome.observation) : null
 }
 
-function remembered(memory: Known, seen: Observation): Observation {
+function rememberPosition(memory: PositionMemory, seen: Observation): Observation {
   change(memory, { lsn: walPosition(seen) })
   correctTimeline(memory, seen)
   return seen
@@ -52,7 +52,7 @@ export async function isPrimary(c: ServerScope & Pick<Cycle, 'log'>): Promise<bo
   const { postgres, sql, log } = c
   if (!postgres.isAlive() || isStarting(postgres.state)) return false
   const outcome = await sql.observe(c.signal)
-  if (outcome.kind === 'observed') return !remembered(c.memory, outcome.observation).inRecovery
+  if (outcome.kind === 'observed') return !rememberPosition(c.memory, outcome.observation).inRecovery
   // An aborted query needs no warning: the agent is exiting, or the action was cancelled.
   if (!c.signal.aborted)
     log.warning('PostgreSQL did not answer whether it is in recovery, so the agent assumes its last known role')
@@ -88,7 +88,7 @@ export function streamsFrom({ walReceiver }: Observation, member: Member): boole
 }
 
 /** Call this when a promotion begins, because from then on the next commit may be on another timeline. */
-export function forgetTimeline(memory: Known): void {
+export function forgetTimeline(memory: PositionMemory): void {
   change(memory, { timeline: null })
 }
 
@@ -97,7 +97,7 @@ export function forgetTimeline(memory: Known): void {
  * each observation corrects the remembered one, even during a DCS outage. A member that reported too old a timeline would give its vote to
  * one that lacks its commits.
  */
-export function correctTimeline(memory: Known, seen: Observation): void {
+export function correctTimeline(memory: PositionMemory, seen: Observation): void {
   change(memory, { timeline: seen.inRecovery ? (streamedTimeline(seen) ?? memory.position.timeline) : null })
   if (streamedTimeline(seen) !== null) noteWalEnd(memory, seen, observedWalEnd(seen))
 }
@@ -106,14 +106,14 @@ export function correctTimeline(memory: Known, seen: Observation): void {
  * Remembers the proven end of the WAL. One proof is enough until the server is restarted, because after the proof the received and replayed
  * positions show where the WAL ends.
  */
-export function noteWalEnd(memory: Known, seen: Observation, end: WalEnd | null): void {
+export function noteWalEnd(memory: PositionMemory, seen: Observation, end: WalEnd | null): void {
   const run = runOf(seen)
   // A slow measurement from before a restart must not replace the proof for the server that runs now.
   if (end !== null && memory.position.proof?.run !== run) change(memory, { proof: { run, end }, measuring: null })
 }
 
 /** Records for which run of the server the agent is reading `pg_wal` to find its end; `null`: it is not reading. */
-export function noteMeasuring(memory: Known, run: string | null): void {
+export function noteMeasuring(memory: PositionMemory, run: string | null): void {
   change(memory, { measuring: run })
 }
 

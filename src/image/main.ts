@@ -1,3 +1,7 @@
+// The helper program of the container image. By default it turns the container's environment variables into the member's configuration files, before
+// the agent starts. With `backups` it rewrites only the backup tool's files, after their keys have changed. With `cron` it runs the jobs of
+// `CRONTAB`.
+
 import { execFileSync, spawnSync } from 'node:child_process'
 import { lookup } from 'node:dns/promises'
 import { setMaxListeners } from 'node:events'
@@ -23,31 +27,32 @@ const LIBRARY = /^([\w-]+)\.so$/
 const BACKUP_KEYS = '/etc/backup-keys'
 
 /** The program exits with this code if variables are invalid. */
-const REFUSED = 78
+const EXIT_BAD_CONFIG = 78
 
-const say = (line: string): boolean => process.stderr.write(`matriarch image: ${line}\n`)
+const logLine = (line: string): boolean => process.stderr.write(`matriarch image: ${line}\n`)
 
 /** Writes the configuration files of the member; with the argument `backups`, only those of the backup tool. @returns the exit code */
 async function configure(): Promise<number> {
   const isForBackups = process.argv[2] === 'backups'
   // New keys must reach the backup tool of a running member, whatever has become of the files of its passwords.
-  const made = await (isForBackups ? imageConfiguration : checkedConfiguration)(
+  const generated = await (isForBackups ? imageConfiguration : checkedConfiguration)(
     { ...withoutServiceLinks(process.env), ...backupKeys() },
     await gatherFacts(process.env),
   )
-  if (made.kind === 'refused') {
-    for (const problem of made.problems) say(problem)
-    return REFUSED
+  if (generated.kind === 'refused') {
+    for (const problem of generated.problems) logLine(problem)
+    return EXIT_BAD_CONFIG
   }
   if (isForBackups) {
-    for (const { path, text } of made.backupFiles) write(path, text)
-    say('the backup tool has the new keys')
+    for (const { path, text } of generated.backupFiles) write(path, text)
+    logLine('the backup tool has the new keys')
     return 0
   }
-  for (const note of made.notes) say(note)
-  for (const { path, text } of made.files) write(path, text)
-  for (const { certificate, key } of made.certificates) if (!existsSync(certificate)) makeCertificate(certificate, key)
-  for (const folder of made.folders) mkdirSync(folder, { recursive: true, mode: 0o700 })
+  for (const note of generated.notes) logLine(note)
+  for (const { path, text } of generated.files) write(path, text)
+  for (const { certificate, key } of generated.certificates)
+    if (!existsSync(certificate)) makeCertificate(certificate, key)
+  for (const folder of generated.folders) mkdirSync(folder, { recursive: true, mode: 0o700 })
   return 0
 }
 
@@ -65,7 +70,7 @@ async function runCron(path: string, isReboot: boolean): Promise<number> {
   })
   const { jobs } = parseCrontab(readFileSync(path, 'utf8'))
   const start = (job: CronJob): void =>
-    void runJob(job, process.env, end.signal).then((failure) => failure !== null && say(failure))
+    void runJob(job, process.env, end.signal).then((failure) => failure !== null && logLine(failure))
   for (const job of jobs) if (isReboot && job.schedule === null) start(job)
   await keepSchedules(jobs, systemClock, start, end.signal)
   return 0
@@ -139,8 +144,8 @@ function makeCertificate(certificate: string, key: string): void {
   execFileSync('openssl', args, { stdio: ['ignore', 'ignore', 'pipe'] })
 }
 
-const [mode, table = '', occasion] = process.argv.slice(2)
-const work = mode === 'cron' ? runCron(table, occasion === 'reboot') : configure()
+const [mode, crontabPath = '', occasion] = process.argv.slice(2)
+const work = mode === 'cron' ? runCron(crontabPath, occasion === 'reboot') : configure()
 work.then(
   (code) => {
     process.exitCode = code

@@ -1,4 +1,7 @@
-/* Reads the files of passwords once before the agent does, so that a bad one ends the container before it touches data. */
+/**
+ * The container image accepts passwords in files (`*_FILE` variables). They are read here once before the agent starts, so that a missing or unusable
+ * file ends the container before it touches any data.
+ */
 import type { JsonObject } from '../cluster/text/json.ts'
 import { textAt } from '../config/document-path.ts'
 import { SECRET_PATHS } from '../config/keys/all.ts'
@@ -23,31 +26,34 @@ const NOT_DECRYPTED = `begins with ${KMS_PREFIX}, but the image decrypts nothing
 
 /** Works like `imageConfiguration`, and also refuses a password that cannot be read, and warns of one that is still encrypted. */
 export async function checkedConfiguration(env: Environment, facts: ImageFacts): Promise<ImageConfiguration> {
-  // The agent knows nothing of this role, so the image reads its file, by the agent's rules.
+  // The agent has no setting for the admin role's password. So it is wrapped in a one-key document, which the agent's `readSecrets` can resolve.
   const adminFile = env[`${ADMIN}_FILE`]
-  const ofAdmin = { [ADMIN]: env[ADMIN] ?? '', ...(adminFile ? { [`${ADMIN}_file`]: adminFile } : {}) }
-  const admin = await readSecrets(ofAdmin, [[ADMIN]])
-  const made = imageConfiguration({ ...env, [ADMIN]: textAt(admin.document, [ADMIN]), [`${ADMIN}_FILE`]: '' }, facts)
-  const document = made.kind === 'files' ? made.document : {}
-  const written = { ...document, ...ofAdmin }
+  const adminDocument = { [ADMIN]: env[ADMIN] ?? '', ...(adminFile ? { [`${ADMIN}_file`]: adminFile } : {}) }
+  const admin = await readSecrets(adminDocument, [[ADMIN]])
+  const generated = imageConfiguration(
+    { ...env, [ADMIN]: textAt(admin.document, [ADMIN]), [`${ADMIN}_FILE`]: '' },
+    facts,
+  )
+  const document = generated.kind === 'files' ? generated.document : {}
+  const unresolved = { ...document, ...adminDocument }
   const findings = [...admin.findings, ...(await readSecrets(document)).findings]
   const lines = (isFatal: boolean): readonly string[] =>
     findings
       .filter(({ severity }) => (severity === 'fatal') === isFatal)
-      .map(({ path, message }: Finding) => `${sourceOf(path, written, env)}: ${message}`)
+      .map(({ path, message }: Finding) => `${sourceOf(path, unresolved, env)}: ${message}`)
   // This is only a warning, because a cluster may really have that password, and its new members must start too.
   const encrypted = [...SECRET_PATHS, [ADMIN]]
-    .filter((path) => textAt(written, path).startsWith(KMS_PREFIX))
-    .map((path) => `${sourceOf(path, written, env)}: ${NOT_DECRYPTED}`)
+    .filter((path) => textAt(unresolved, path).startsWith(KMS_PREFIX))
+    .map((path) => `${sourceOf(path, unresolved, env)}: ${NOT_DECRYPTED}`)
   const problems = lines(true)
-  if (made.kind === 'refused') return { kind: 'refused', problems: [...made.problems, ...problems] }
+  if (generated.kind === 'refused') return { kind: 'refused', problems: [...generated.problems, ...problems] }
   if (problems.length > 0) return { kind: 'refused', problems }
-  return { ...made, notes: [...made.notes, ...lines(false), ...encrypted] }
+  return { ...generated, notes: [...generated.notes, ...lines(false), ...encrypted] }
 }
 
 /** Names the image's variable if the value of this key came from it, and otherwise the key. */
-function sourceOf(path: readonly string[], written: JsonObject, env: Environment): string {
+function sourceOf(path: readonly string[], unresolved: JsonObject, env: Environment): string {
   const key = path.join('.')
   const variable = `${VARIABLES[key.replace(/_file$/, '')]}${key.endsWith('_file') ? '_FILE' : ''}`
-  return env[variable] === textAt(written, path) ? variable : key
+  return env[variable] === textAt(unresolved, path) ? variable : key
 }

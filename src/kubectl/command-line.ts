@@ -70,13 +70,13 @@ const OPTIONS = {
 
 const COMMON = ['namespace', 'context', 'kubeconfig']
 const WAITING = ['timeout', 'no-wait']
-const OF_LOGS = ['follow', 'tail', 'since', 'previous']
+const LOG_OPTIONS = ['follow', 'tail', 'since', 'previous']
 const OWN_OPTIONS = new Map<string, readonly string[]>([
   ['status', []],
   ['promote', [...WAITING, 'standby', 'allow-slot-loss']],
   ['restart', WAITING],
   ['backup', [...WAITING, 'incremental', 'name']],
-  ['logs', OF_LOGS],
+  ['logs', LOG_OPTIONS],
   ['psql', ['replica']],
   ['report', ['output', 'tail', 'operator-namespace']],
   ['ui', ['port', 'operator-namespace']],
@@ -92,8 +92,8 @@ export function parseCommandLine(args: readonly string[]): CommandLine {
   const [word = '', cluster = '', ...rest] = positionals.slice(0, positionals.length - forPsql.length)
   const own = OWN_OPTIONS.get(word)
   if (!own) throw new Error(`the command is "${word}": expected ${[...OWN_OPTIONS.keys()].join(', ')}`)
-  const stranger = Object.keys(values).find((name) => !COMMON.includes(name) && !own.includes(name))
-  if (stranger) throw new Error(`${word} has no option --${stranger}`)
+  const unknownOption = Object.keys(values).find((name) => !COMMON.includes(name) && !own.includes(name))
+  if (unknownOption) throw new Error(`${word} has no option --${unknownOption}`)
   if (word === 'ui') return uiLine(positionals.slice(1), values)
   if (!/^[a-z][-a-z0-9]*$/.test(cluster))
     throw new Error(`CLUSTER is "${cluster}": expected a name that kubectl get postgresql shows`)
@@ -148,7 +148,7 @@ function commandOf(word: string, pod: string | undefined, values: Values): Comma
   if (word === 'status' || word === 'restart') return { kind: word }
   if (word === 'backup') return { kind: word, type: values.incremental ? 'incremental' : 'full', name: values.name }
   if (word === 'logs')
-    return { kind: word, pod, flags: flagsOf({ tail: values.since ? '-1' : '50', ...values }, OF_LOGS) }
+    return { kind: word, pod, flags: flagsOf({ tail: values.since ? '-1' : '50', ...values }, LOG_OPTIONS) }
   if ((pod === undefined) === (values.standby === undefined)) throw new Error('promote needs either a POD or --standby')
   if (pod !== undefined) return { kind: 'promote', pod, ...(values['allow-slot-loss'] ? { allowSlotLoss: true } : {}) }
   if (values['allow-slot-loss']) throw new Error('--allow-slot-loss needs a POD, not --standby')

@@ -50,6 +50,7 @@ export interface Observation {
   readonly agent: MatriarchClient | null
   /** The key is the pod's name. */
   readonly agents: ReadonlyMap<string, MatriarchClient>
+  /** The members with a pending restart. */
   readonly restarts: readonly WaitingMember[]
   readonly isPaused: boolean
   /** The major version of the running PostgreSQL, such as `17`. */
@@ -59,12 +60,13 @@ export interface Observation {
   readonly problems: readonly MemberProblem[]
   /** The problems of `matriarchctl status`, or `null` if no agent has listed them. */
   readonly listed?: readonly ListedProblem[] | null
+  /** The dynamic configuration, or `null` if the agent has not sent it. */
   readonly configuration: JsonObject | null
   /** Why the operator refuses the certificate of an agent that it has asked. */
   readonly distrust: string | null
-  /** It is `null` for a single member, which is not meant to fail over. */
+  /** The status condition that says whether a failover would work. It is `null` for a single member, which is not meant to fail over. */
   readonly failover?: Condition | null
-  /** It is `null` if no member is known to lead. */
+  /** Whether clients can write. It is `null` if no member is known to lead. */
   readonly verdict: WriteVerdict | null
 }
 
@@ -81,10 +83,10 @@ const ASKED_MAX = 5
  */
 const ANSWER_MAX = 256 * 1024
 /** Matches the codes of the problems that keep a member from running or streaming. */
-const KEEPS_DOWN = /^(cannot_|data_unusable|disk_full)/
+const BLOCKING_PROBLEM = /^(cannot_|data_unusable|disk_full)/
 const HEALTHY = new Set(['running', 'streaming', 'in archive recovery'])
 
-interface Known {
+interface ObserveInput {
   /** The cluster's pods, as the Kubernetes API returns them. */
   readonly pods: readonly JsonObject[]
   /** Pods of these revisions need no replacement. It is `null` if they are not known. */
@@ -97,7 +99,7 @@ type ObserverScope = ScopeByName & Pick<ReconcileScope, 'settings' | 'clock' | '
 
 export async function observe(
   { api, clock, manifest, settings, workingSince, budget }: ObserverScope,
-  { pods: items, revisions, password }: Known,
+  { pods: items, revisions, password }: ObserveInput,
 ): Promise<Observation> {
   const { signal } = budget
   const workedMs = workingSince === undefined ? Number.POSITIVE_INFINITY : elapsedMs(workingSince, clock.now())
@@ -132,22 +134,22 @@ export async function observe(
       return null
     })
     if (topology === null || !Array.isArray(topology.members)) continue
-    const hasSource = topology.members.some(({ role, state }) => leads(role) && HEALTHY.has(state))
-    const members = topology.members.map((one) => readMember(one, hasSource))
+    const hasRunningLeader = topology.members.some(({ role, state }) => leads(role) && HEALTHY.has(state))
+    const members = topology.members.map((one) => readMember(one, hasRunningLeader))
     const leader = asked.find((one) => members.some(({ name, isLeader }) => isLeader && name === one.name))
     const leaderAgent = agents.get(leader?.name ?? '')
-    const [configuration, status, ofLeader, endpoints] = await Promise.all([
+    const [configuration, status, leaderState, endpoints] = await Promise.all([
       agent.configuration({ signal }).catch(() => null),
       agent.status({ signal }).catch(() => null),
-      silent.has(leader?.name ?? '') ? null : stateOf(leaderAgent, signal),
+      silent.has(leader?.name ?? '') ? null : dashboardStateOf(leaderAgent, signal),
       api.get({ apiVersion: 'v1', kind: 'Endpoints', namespace: manifest.namespace, name: manifest.name }, budget),
     ])
-    const state = ofLeader ?? (agent === leaderAgent ? null : await stateOf(agent, signal))
+    const state = leaderState ?? (agent === leaderAgent ? null : await dashboardStateOf(agent, signal))
     const version = status?.server_version
     return {
       pods,
       unreadNodes,
-      members: members.map((one) => withReport(one, ofLeader, pods)),
+      members: members.map((one) => withLeadersReport(one, leaderState, pods)),
       agents,
       agent: agents.get(leader?.name ?? '') ?? agent,
       restarts: waitingMembers(topology),
@@ -158,7 +160,7 @@ export async function observe(
       listed: listedProblems(state),
       configuration: isObject(configuration) ? configuration : null,
       distrust,
-      failover: pods.length > 1 ? failoverCondition(ofLeader, pods) : null,
+      failover: pods.length > 1 ? failoverCondition(leaderState, pods) : null,
       verdict: writeVerdict({
         state,
         leader: members.find(({ isLeader }) => isLeader),
@@ -209,7 +211,7 @@ export function agentAt(ip: string, password: string, tls: RestTrust | null): Ma
 export function readPod(
   pod: JsonObject,
   cluster: string,
-  revisions: Known['revisions'],
+  revisions: ObserveInput['revisions'],
   nodes: ReadonlyMap<string, NodeFacts>,
 ): ReachablePod {
   const conditions = listAt(pod, 'status', 'conditions')
@@ -255,13 +257,13 @@ function publishedProblems(pod: JsonObject): readonly MemberProblem[] {
   return parseProblems(valueAt(memberKeyOf(pod), 'problems'))
 }
 
-async function stateOf(agent: MatriarchClient | undefined, signal: AbortSignal): Promise<Json> {
+async function dashboardStateOf(agent: MatriarchClient | undefined, signal: AbortSignal): Promise<Json> {
   const state: unknown = await agent?.state({ signal }).catch(() => null)
   return isObject(state) ? state : null
 }
 
-/** @param state the leader's answer to `GET /dashboard/state` */
-function withReport(member: Member, state: Json, pods: readonly Pod[]): Member {
+/** Adds what the leader reports about a member, such as whether it answers. `state` is the leader's answer to `GET /dashboard/state`. */
+function withLeadersReport(member: Member, state: Json, pods: readonly Pod[]): Member {
   const { name, isLeader, isHealthy } = member
   const reported = listAt(state, 'members').find((one) => textAt(one, 'name') === name)
   const isSilent = valueAt(reported, 'answers') === false
@@ -278,14 +280,14 @@ function withReport(member: Member, state: Json, pods: readonly Pod[]): Member {
 
 export const leads = (role: TopologyMember['role']): boolean => role === 'leader' || role === 'standby_leader'
 
-/** @param hasSource whether a leader runs, from which replicas can stream */
-function readMember(member: TopologyMember, hasSource: boolean): Member {
+/** @param hasRunningLeader whether a leader runs, from which replicas can stream */
+function readMember(member: TopologyMember, hasRunningLeader: boolean): Member {
   const { name, role, state, lag, problems, tags, unready_slots: slots } = member
   const isLeader = leads(role)
   const getsNoWal =
     state === 'in archive recovery' ||
     (state === 'running' && parseProblems(problems).some(({ code }) => code === 'cannot_reach_leader'))
-  const isCutOff = hasSource && !isLeader && getsNoWal && !tags?.['nostream']
+  const isCutOff = hasRunningLeader && !isLeader && getsNoWal && !tags?.['nostream']
   return {
     name,
     isLeader,
@@ -294,7 +296,7 @@ function readMember(member: TopologyMember, hasSource: boolean): Member {
     isCutOff,
     isHealthy: HEALTHY.has(state) && !isCutOff && (isLeader || state !== 'running' || typeof lag === 'number'),
     lagBytes: typeof lag === 'number' ? lag : null,
-    problem: parseProblems(problems).find(({ code }) => KEEPS_DOWN.test(code))?.text ?? '',
+    problem: parseProblems(problems).find(({ code }) => BLOCKING_PROBLEM.test(code))?.text ?? '',
     fallback: parseProblems(problems).find(({ code }) => code === 'parameters_reverted')?.text ?? '',
     unreadySlots: Array.isArray(slots) ? slots.map(String) : [],
     areSlotsOverdue: parseProblems(problems).some(({ code }) => code === 'slot_not_ready'),

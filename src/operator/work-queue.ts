@@ -1,3 +1,6 @@
+// Schedules the operator's reconciles, so that many or slow clusters do not delay the one that a user is waiting for. An item has a due time in each
+// of three lanes, and never runs twice at once.
+
 import { type Instant, later } from '../cluster/time.ts'
 import type { Clock } from '../ports/clock.ts'
 
@@ -41,7 +44,7 @@ interface Entry<T> {
   againAt: Instant
 }
 
-interface Turn<T> {
+interface DueItem<T> {
   readonly key: string
   readonly entry: Entry<T>
   readonly lane: Lane
@@ -87,8 +90,8 @@ export class WorkQueue<T> {
     signal.addEventListener('abort', () => this.#wake(), { once: true })
     while (!signal.aborted) {
       const now = clock.now()
-      const turns = LANES.flatMap((lane) => this.#nextIn(lane, now) ?? [])
-      const due = turns.find(({ at }) => at <= now)
+      const candidates = LANES.flatMap((lane) => this.#nextIn(lane, now) ?? [])
+      const due = candidates.find(({ at }) => at <= now)
       if (due) {
         void this.#work(due, signal)
         continue
@@ -96,7 +99,7 @@ export class WorkQueue<T> {
       const woken = new AbortController()
       this.#wake = () => woken.abort()
       const slowAts = [...this.#busy.values()].map(({ slowAt }) => slowAt).filter((at) => at > now)
-      const moments = [...turns.map(({ at }) => at), ...slowAts]
+      const moments = [...candidates.map(({ at }) => at), ...slowAts]
       await clock.sleep(Math.min(restMs, ...moments.map((at) => at - now)), woken.signal)
     }
   }
@@ -105,25 +108,26 @@ export class WorkQueue<T> {
    * Picks the item that is due first, so that items which change all the time do not starve the others.
    * @returns `null` if no item can get a worker
    */
-  #nextIn(lane: Lane, now: Instant): Turn<T> | null {
+  #nextIn(lane: Lane, now: Instant): DueItem<T> | null {
     const { workers } = this.#deps
     const busy = [...this.#busy.values()].filter((one) => one.lane === lane)
-    const uncounted = new Set(busy.filter(({ slowAt }) => slowAt <= now).slice(0, SLOW_FACTOR * workers))
-    const groups = busy.filter((one) => !uncounted.has(one)).map(({ group }) => group)
+    const slow = new Set(busy.filter(({ slowAt }) => slowAt <= now).slice(0, SLOW_FACTOR * workers))
+    const groups = busy.filter((one) => !slow.has(one)).map(({ group }) => group)
+    // Once the regular workers are busy, only groups without running work get one of the spare workers.
     if (groups.length >= 2 * workers) return null
-    const served = new Set(groups.length < workers ? [] : groups)
-    let first: Turn<T> | null = null
+    const busyGroups = new Set(groups.length < workers ? [] : groups)
+    let first: DueItem<T> | null = null
     let firstAt = NEVER
     for (const [key, entry] of this.#entries) {
       const at = entry.dueAt[lane]
-      if (at >= firstAt || this.#busy.has(key) || served.has(entry.group)) continue
+      if (at >= firstAt || this.#busy.has(key) || busyGroups.has(entry.group)) continue
       first = { key, entry, lane, at }
       firstAt = at
     }
     return first
   }
 
-  async #work({ key, entry, lane }: Turn<T>, signal: AbortSignal): Promise<void> {
+  async #work({ key, entry, lane }: DueItem<T>, signal: AbortSignal): Promise<void> {
     const { clock, restMs, work } = this.#deps
     const { item, group, dueAt } = entry
     this.#busy.set(key, { lane, group, slowAt: lane === 'urgent' ? later(clock.now(), SLOW_MS) : NEVER })

@@ -59,32 +59,42 @@ export interface Supervision {
 }
 
 /** Never throws for anything the command does. @param argv its first word is a path or a name looked up in PATH */
-export async function runProcess(argv: readonly string[], options: RunOptions, by: Supervision): Promise<RunResult> {
+export async function runProcess(
+  argv: readonly string[],
+  options: RunOptions,
+  supervision: Supervision,
+): Promise<RunResult> {
   const { signal, onOutputLine, onErrorLine } = options
   if (signal.aborted) return { code: null, stdout: '', stderr: '', failure: 'cancelled' }
-  const child = start(argv, options, by.ownGroup)
+  const child = start(argv, options, supervision.ownGroup)
   if (typeof child === 'string') return notStarted(child)
-  const started = child.pid === undefined ? null : by.started(child.pid)
+  const started = child.pid === undefined ? null : supervision.started(child.pid)
   const takeOutput = (line: string): boolean => {
     onOutputLine?.(line)
     return true
   }
   const stdout = onOutputLine
     ? followLines(child.stdout, takeOutput)
-    : collect(child.stdout, 'first', by.keepBytes.stdout)
+    : collect(child.stdout, 'first', supervision.keepBytes.stdout)
   const stderr = onErrorLine
     ? followLines(child.stderr, onErrorLine)
-    : collect(child.stderr, 'last', by.keepBytes.stderr)
+    : collect(child.stderr, 'last', supervision.keepBytes.stderr)
   child.stdin?.on('error', () => {}) // A write error means that the process ended without reading all input. Its exit code says why.
   child.stdin?.end(options.stdin)
 
-  const end = await waitForEnd(child, started, signal, by)
+  const end = await waitForEnd(child, started, signal, supervision)
   if ('error' in end) return notStarted(end.error)
   const drained = new AbortController()
   // With `onOutputLine` the wait for the end of the output is longer, because a caller that counts lines must get the last ones even on a busy host.
   if (onOutputLine)
-    await Promise.race([stdout.done, by.clock.sleep(TERMINATION_GRACE_MS, AbortSignal.any([signal, drained.signal]))])
-  await Promise.race([Promise.all([stdout.done, stderr.done]), by.clock.sleep(OUTPUT_GRACE_MS, drained.signal)])
+    await Promise.race([
+      stdout.done,
+      supervision.clock.sleep(TERMINATION_GRACE_MS, AbortSignal.any([signal, drained.signal])),
+    ])
+  await Promise.race([
+    Promise.all([stdout.done, stderr.done]),
+    supervision.clock.sleep(OUTPUT_GRACE_MS, drained.signal),
+  ])
   drained.abort()
   // After a stall of this process, the timer can fire before output that waits in the pipe. Waiting two turns of the event loop lets Node.js read the
   // pipe first.
@@ -123,7 +133,12 @@ function start([program, ...args]: readonly string[], options: RunOptions, detac
 
 type End = { readonly code: number | null } | { readonly error: string }
 
-function waitForEnd(child: ChildProcess, started: Started | null, signal: AbortSignal, by: Supervision): Promise<End> {
+function waitForEnd(
+  child: ChildProcess,
+  started: Started | null,
+  signal: AbortSignal,
+  supervision: Supervision,
+): Promise<End> {
   return new Promise((resolve) => {
     const finished = new AbortController()
     const finish = (end: End): void => {
@@ -133,14 +148,14 @@ function waitForEnd(child: ChildProcess, started: Started | null, signal: AbortS
     }
     const stop = async (): Promise<void> => {
       started?.terminate()
-      await by.clock.sleep(TERMINATION_GRACE_MS, finished.signal)
+      await supervision.clock.sleep(TERMINATION_GRACE_MS, finished.signal)
       if (finished.signal.aborted) return
       started?.kill()
-      if (by.ownGroup) finish({ code: null })
+      if (supervision.ownGroup) finish({ code: null })
     }
     const cancel = (): void => void stop()
     signal.addEventListener('abort', cancel, { once: true })
     child.once('error', (error) => finish({ error: error.message }))
-    child.once(by.ownGroup ? 'close' : 'exit', (code: number | null) => finish({ code }))
+    child.once(supervision.ownGroup ? 'close' : 'exit', (code: number | null) => finish({ code }))
   })
 }

@@ -1,3 +1,6 @@
+// `matriarch init --standby-of` creates a standby cluster of an existing one, the "first cluster". The standby needs that cluster's passwords,
+// settings and CA, which this file reads.
+
 import { existsSync, readdirSync, readFileSync, statSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { isObject, type JsonObject, sectionOf } from '../../cluster/text/json.ts'
@@ -39,10 +42,10 @@ const FILE = 'patroni.yml'
 export async function readFirstCluster(directory: string, configDir: string, ca: string): Promise<FirstCluster> {
   if (!existsSync(join(directory, TLS_FILES.ca)))
     throw new Error(`--standby-of ${directory}: expected the directory that matriarch init wrote, with ${TLS_FILES.ca}`)
-  const written = readdirSync(directory)
+  const initFiles = readdirSync(directory)
     .sort()
     .flatMap((name) => memberIn(join(directory, name)))
-  const [first] = written.filter(({ file }) => !isWitness(file))
+  const [first] = initFiles.filter(({ file }) => !isWitness(file))
   const local = memberIn(configDir).find(
     ({ file }) => !isWitness(file) && (!first || file['scope'] === first.file['scope']),
   )
@@ -59,8 +62,8 @@ export async function readFirstCluster(directory: string, configDir: string, ca:
     throw new Error(`the member of ${path} does not trust the CA in ${ca}: pass --ca with the cluster's present CA`)
   const bootstrap = sectionOf(file, 'bootstrap')
   const listed = Array.isArray(bootstrap['members']) ? bootstrap['members'] : []
-  const names = [...listed, ...[member, ...written].map((one) => one.file['name'])].map(String)
-  const present = local ? await presentState(textAt(file, ['postgresql', 'data_dir'])) : null
+  const names = [...listed, ...[member, ...initFiles].map((one) => one.file['name'])].map(String)
+  const present = local ? await readLiveState(textAt(file, ['postgresql', 'data_dir'])) : null
   return { path, file, names, authorities, ...(present ?? { dynamic: sectionOf(bootstrap, 'dcs'), major: null }) }
 }
 
@@ -77,7 +80,7 @@ function memberIn(directory: string): readonly MemberFile[] {
   return [{ path, file: parsed.value }]
 }
 
-async function presentState(dataDir: string): Promise<Pick<FirstCluster, 'dynamic' | 'major'> | null> {
+async function readLiveState(dataDir: string): Promise<Pick<FirstCluster, 'dynamic' | 'major'> | null> {
   const cache = await loadCache(dataDir)
   if (cache.kind === 'unreadable') throw new Error(cache.reason)
   if (cache.kind === 'none') return null

@@ -1,3 +1,6 @@
+// Builds the configuration file that `matriarch init` writes for each host of a new cluster, with the embedded Raft as DCS, and with TLS and
+// passwords on every connection.
+
 import { join } from 'node:path'
 import { hostNetwork } from '../../cluster/connections/listed-hosts.ts'
 import { AGENT_GRACE_MS } from '../../cluster/keys/peer-lease.ts'

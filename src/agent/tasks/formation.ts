@@ -1,3 +1,7 @@
+// Connects the agent to Citus. A formation is one Citus database: the coordinator (group 0) and its worker groups, each an HA cluster of its own. The
+// coordinator's `pg_dist_node` must name the current primary of each group. So a worker's agent notifies the coordinator of a change of primary, and
+// the coordinator's leader updates the table.
+
 import { NodeKeeper } from '../../citus/node-keeper.ts'
 import { WorkerNews } from '../../citus/worker.ts'
 import type { JsonObject } from '../../cluster/text/json.ts'
@@ -19,7 +23,7 @@ export interface Formation {
   readonly coordinator: Coordinator
   /** A member of the coordinator group receives the workers' messages through this. It is `null` on a worker. */
   readonly api: CoordinatorApi | null
-  /** To be called after each cycle. */
+  /** The agent calls this after each cycle. On the coordinator's leader it starts a reconciliation of `pg_dist_node` with the DCS. */
   notice(): void
   /** The local configuration was read again. */
   reload(storeSection: JsonObject): void
@@ -40,6 +44,7 @@ interface Parts {
   /** Opens a DCS client for the keys of other groups. */
   readonly open: (place: Pick<StoreIdentity, 'group' | 'prefix'>) => Store
   readonly server: LocalPostgres
+  /** Sends a request to another agent's REST API. */
   readonly ask: Insight['ask']
   readonly log: Log
   /** This is a function, because the HA state is built after the formation. */
@@ -80,7 +85,7 @@ function asCoordinator({ config, clock, open, server, log, ha }: Parts, database
 
 function asWorker({ config, clock, open, ask, log, ha }: Parts, group: number): Formation {
   const store = connectedOnFirstUse(open({ group: 0, prefix: storePrefix(config.namespace, config.scope, 0) }))
-  const news = new WorkerNews({
+  const notifier = new WorkerNews({
     clock,
     log,
     name: config.name,
@@ -90,7 +95,7 @@ function asWorker({ config, clock, open, ask, log, ha }: Parts, group: number): 
     ask,
   })
   return {
-    coordinator: news,
+    coordinator: notifier,
     api: null,
     notice: () => {},
     reload: (section) => store.reload(section),

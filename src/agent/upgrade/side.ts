@@ -15,8 +15,10 @@ import { UpgradeKeeper } from '../../upgrade/moving/keeper.ts'
 import { sideServer } from '../../upgrade/moving/side-server.ts'
 import { type Rows, SESSION_OPTIONS, type Server, ServerRefused } from '../../upgrade/server.ts'
 
-/*
- * A logical upgrade replicates into a second cluster of the new version, and then moves the clients there. Each of the two clusters is a side.
+/**
+ * A logical upgrade replicates into a second cluster of the new version, and then moves the clients there. Each of the two clusters is a side, and is
+ * open while it accepts clients. This file connects `UpgradeKeeper`, which does this side's part, to the agent's PostgreSQL, its routers and the DCS
+ * keys of both clusters.
  */
 
 interface Parts {
@@ -31,13 +33,13 @@ interface Parts {
 
 const STATEMENT_LIMIT_MS = 5000
 /** The timeout of `rowsApart`, which runs long statements in a separate session. It exceeds the timeouts that those statements set for themselves. */
-const APART_LIMIT_MS = 1_200_000
+const OWN_SESSION_LIMIT_MS = 1_200_000
 
 /** Builds the task that does this cluster's part in a logical upgrade, with this agent's server, routers and DCS. */
 export function upgradeKeeper(parts: Parts): UpgradeKeeper {
   const { ha, config, log, routers, onChange } = parts
   const { memory, clock, postgres } = ha
-  const trees = dcsClientsByScope(parts)
+  const dcsClientFor = dcsClientsByScope(parts)
   let wasOpen: boolean | undefined
   const keeper: UpgradeKeeper = new UpgradeKeeper({
     clock,
@@ -45,11 +47,12 @@ export function upgradeKeeper(parts: Parts): UpgradeKeeper {
     routers,
     onChange() {
       onChange()
+      // The leader journals each time that this cluster opens or closes to clients. `routed` is `null` outside an upgrade.
       const isOpen = keeper.routed?.isOpen
       if (isOpen !== undefined && wasOpen === !isOpen && isLeader(ha)) did(ha, 'admit clients', { isOpen })
       wasOpen = isOpen
     },
-    tree: trees,
+    tree: dcsClientFor,
     server: sideServer(ownServer(parts)),
     facts: () => ({
       scope: config().scope,
@@ -91,6 +94,7 @@ function dcsClientsByScope({ ha, config, log, userAgent }: Parts): (scope: strin
   }
 }
 
+/** The superuser login with which PostgreSQL's client programs, such as pg_dump, connect to this agent's server. */
 export function ownLogin({ ports }: LocalPostgres): Login {
   const { host = '', port = '', user = defaultUser(), password = null, ...security } = ports.sql.superuserKeywords
   return { host, port, user, password, security }
@@ -124,7 +128,7 @@ export function ownServer({ ha, server }: Pick<Parts, 'ha' | 'server'>): Server 
     },
     rowsApart: (database, sql) => {
       const connection = connect(database)
-      return run(connection, sql, APART_LIMIT_MS).finally(() => connection.close())
+      return run(connection, sql, OWN_SESSION_LIMIT_MS).finally(() => connection.close())
     },
   }
 }

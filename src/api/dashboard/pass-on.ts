@@ -1,3 +1,6 @@
+// The dashboard's page talks only to the member that served it. That member forwards the page's requests for other members. Before an action it
+// checks which member really answers at the address, so that a wrong `connect_address` cannot direct the action at another server.
+
 import { addressRemedy, wrongAnswerer } from '../../cluster/reports/answerer.ts'
 import { hostOf } from '../../cluster/text/host-port.ts'
 import { parseJson } from '../../cluster/text/json.ts'

@@ -10,28 +10,29 @@ import { isLive, readiness } from '../monitoring/probes.ts'
 import type { ApiRequest } from '../request.ts'
 import { type ApiResponse, bare, errorPage, json, jsonText, storeUnavailable, text } from '../response.ts'
 
-/*
- * The health checks and the other endpoints that only read. A `Look` is the result of the status query on PostgreSQL, which the `observer`
- * shares between requests. A picture is that result combined with the agent's own state.
+/**
+ * The health checks and the other REST endpoints that only read. A `Look` is the result of the status query on PostgreSQL, which the `observer`
+ * shares between requests. `takePicture` combines that result with the agent's own state, and most answers are computed from the combination.
  */
 
 /**
  * How long a health check waits for PostgreSQL. It equals the query's timeout, because a client that checks a replica would rather wait than be
  * told "unknown".
  */
-const PATIENCE_MS = 2_000
+const QUERY_WAIT_MS = 2_000
 /** A check that depends only on the leader lock waits just this long for PostgreSQL, whose data only fills the body of the answer. */
-const PATIENCE_FOR_DETAILS_MS = 200
+const DETAILS_WAIT_MS = 200
 
 /** Serves health checks, and every path that has no handler of its own (spec rest-api.md 6). */
 export const healthCheck: ReadingHandler = (request, call) => {
   const { status, observer } = call
   const isByLock = isDecidedByLock(request, status)
+  // Only a GET gets a body, so any other check that the lock decides is answered without querying PostgreSQL.
   if (isByLock && request.method !== 'GET') return healthAnswer(request, call, { kind: 'failed' })
-  const look = observer.recent(status, isByLock ? PATIENCE_FOR_DETAILS_MS : PATIENCE_MS)
-  if (!(look instanceof Promise)) return healthAnswer(request, call, look)
+  const sample = observer.recent(status, isByLock ? DETAILS_WAIT_MS : QUERY_WAIT_MS)
+  if (!(sample instanceof Promise)) return healthAnswer(request, call, sample)
   // The lease may have ended during the wait.
-  return look.then((seen) =>
+  return sample.then((seen) =>
     healthAnswer(request, { statusText: call.statusText, status: call.control.status() }, seen),
   )
 }
@@ -39,22 +40,25 @@ export const healthCheck: ReadingHandler = (request, call) => {
 function healthAnswer(
   request: ApiRequest,
   { status, statusText }: Pick<ReadingCall, 'status' | 'statusText'>,
-  look: Look,
+  sample: Look,
 ): ApiResponse {
-  const picture = takePicture(status, look)
-  const code = healthCode(request, picture)
-  return request.method === 'GET' ? jsonText(code, statusText.of(status, look)) : bare(code)
+  const snapshot = takePicture(status, sample)
+  const code = healthCode(request, snapshot)
+  return request.method === 'GET' ? jsonText(code, statusText.of(status, sample)) : bare(code)
 }
 
 /** Answers synchronously if the observation is at hand, which saves a turn of the event loop. */
-function whenSeen(look: Look | Promise<Look>, answer: (look: Look) => ApiResponse): ApiResponse | Promise<ApiResponse> {
-  return look instanceof Promise ? look.then(answer) : answer(look)
+function withSample(
+  sample: Look | Promise<Look>,
+  answer: (sample: Look) => ApiResponse,
+): ApiResponse | Promise<ApiResponse> {
+  return sample instanceof Promise ? sample.then(answer) : answer(sample)
 }
 
 /** `GET /patroni` never uses a cached observation of the server, because peers decide elections by it. */
 export const status: ReadingHandler = async (_request, call) => {
-  const look = await call.observer.fresh(call.status)
-  return jsonText(200, call.statusText.of(call.control.status(), look))
+  const sample = await call.observer.fresh(call.status)
+  return jsonText(200, call.statusText.of(call.control.status(), sample))
 }
 
 export const cluster: ReadingHandler = async (_request, call) => {
@@ -70,12 +74,12 @@ export const history: ReadingHandler = async (_request, call) => {
 }
 
 export const metrics: ReadingHandler = async (_request, call) => {
-  const look = await call.observer.recent(call.status, PATIENCE_MS)
+  const sample = await call.observer.recent(call.status, QUERY_WAIT_MS)
   const { insight } = call.control
   return {
     status: 200,
     shape: 'metrics',
-    body: metricsText(takePicture(call.status, look), {
+    body: metricsText(takePicture(call.status, sample), {
       disks: insight.disks(),
       otherSite: insight.otherSite?.(),
       warmRatio: call.control.warming?.warmth?.ratio,
@@ -92,9 +96,9 @@ export const metrics: ReadingHandler = async (_request, call) => {
 export const liveness: ReadingHandler = (_request, { status, clock }) => bare(isLive(status, clock.now()) ? 200 : 503)
 
 export const ready: ReadingHandler = (request, { status, observer, log }) => {
-  const needsLook = !status.holdsLock && isWorthAsking(status.state)
-  const look = needsLook ? observer.recent(status, PATIENCE_MS) : ({ kind: 'not-asked' } as const)
-  return whenSeen(look, (seen) => {
+  const needsQuery = !status.holdsLock && isWorthAsking(status.state)
+  const sample = needsQuery ? observer.recent(status, QUERY_WAIT_MS) : ({ kind: 'not-asked' } as const)
+  return withSample(sample, (seen) => {
     const verdict = readiness(takePicture(status, seen), request.query)
     if (!verdict.ready) log.debug(`/readiness answers 503: ${verdict.because}`)
     return bare(verdict.ready ? 200 : 503)

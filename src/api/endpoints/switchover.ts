@@ -38,13 +38,13 @@ const FIRST_POLL_MS = 30
 const POLL_MAX_MS = 1_000
 const NO_STANDBY = 'no synchronous standby streams from it'
 
-export const switchover: Handler = (request, call) => manual('switchover', request.body, call)
-export const failover: Handler = (request, call) => manual('failover', request.body, call)
+export const switchover: Handler = (request, call) => serveManualRequest('switchover', request.body, call)
+export const failover: Handler = (request, call) => serveManualRequest('failover', request.body, call)
 
 type Body = Parameters<typeof parseBody>[0]
 
 /** Serves `POST /switchover` and `POST /failover`, on any member (spec rest-api.md 13.1). */
-async function manual(asked: ManualAction, requestBody: Body, call: Call): Promise<ApiResponse> {
+async function serveManualRequest(asked: ManualAction, requestBody: Body, call: Call): Promise<ApiResponse> {
   const body = parseBody(requestBody, 'required')
   if (body.kind === 'bad') return badRequest(call, body)
   const raw = rawRequest(body.object)
@@ -73,7 +73,7 @@ async function checkAndWrite(
   if (request.action !== asked && !isWarm)
     call.log.warning('The failover request names a leader, so it is handled as a switchover')
 
-  // The leader tries the logins of a scheduled switchover when it is due.
+  // A switchover first tests the replication logins to the possible new leaders. For a scheduled one, the leader does that when it is due.
   const triesLogins = request.action === 'switchover' && !request.scheduledAt && !isWarm
   const [refusal, successors] = await Promise.all([
     request.scheduledAt ? (unknownSite(view, request)?.text ?? null) : obstacle(view, settings, request, call),
@@ -81,12 +81,13 @@ async function checkAndWrite(
   ])
   if (refusal !== null) return text(412, refusal)
   if (successors?.kind === 'refused') return text(412, `switchover is not possible: ${successors.because}`)
+  // The login test has picked a particular candidate, so the request is checked again with that name in it.
   if (successors?.kind === 'name') {
     call.log.warning(`Switching over to ${successors.candidate}: ${successors.because}`)
     return checkAndWrite(asked, { ...raw, candidate: successors.candidate }, call, false)
   }
   if (isWarm || !settings.warmsStandbys || asked === 'failover' || request.scheduledAt)
-    return write(view, request, call)
+    return writeAndAwait(view, request, call)
   await topUpCandidates(view, request, call)
   return checkAndWrite(asked, raw, call, true)
 }
@@ -124,7 +125,7 @@ function failoverKeyOf({
   }
 }
 
-async function write(before: ClusterView, request: ManualRequest, call: Call): Promise<ApiResponse> {
+async function writeAndAwait(before: ClusterView, request: ManualRequest, call: Call): Promise<ApiResponse> {
   const { control, status } = call
   // The subscription begins before the request is written, because the leader may act on it before this member's next read.
   const changes = new DcsChanges(call)
@@ -135,14 +136,14 @@ async function write(before: ClusterView, request: ManualRequest, call: Call): P
     if (written.kind !== 'done') return text(503, 'failed to write failover key into DCS')
     control.wake()
     if (request.scheduledAt) return text(202, 'Switchover scheduled')
-    return await outcome(request, lockOwner(before), changes, call)
+    return await awaitOutcome(request, lockOwner(before), changes, call)
   } finally {
     changes.close()
   }
 }
 
 /** Follows the request in the DCS until it is decided, and reads the view at every change (spec rest-api.md 13.3). */
-async function outcome(
+async function awaitOutcome(
   request: ManualRequest,
   leaderBefore: string | null,
   changes: DcsChanges,
@@ -154,7 +155,7 @@ async function outcome(
   const deadline = later(since, limitSeconds * 1000)
   const begunMs = clock.wallMs()
   let waitMs = READ_AGAIN_MS
-  let awaited = ''
+  let noWritesWarning = ''
   while (!call.signal.aborted) {
     const leftMs = elapsedMs(clock.now(), deadline)
     if (leftMs <= 0) break
@@ -167,13 +168,13 @@ async function outcome(
     if (view && progress?.kind === 'succeeded') {
       const because = await whyNoWrites(view, request.action, call, Math.max(1, elapsedMs(clock.now(), deadline)))
       if (because === null) return text(200, progress.text)
-      waitMs = awaited === '' ? FIRST_POLL_MS : Math.min(waitMs * 1.3, POLL_MAX_MS)
-      awaited = `${lockOwner(view)} has the leader lock and takes no writes yet: ${because}`
+      waitMs = noWritesWarning === '' ? FIRST_POLL_MS : Math.min(waitMs * 1.3, POLL_MAX_MS)
+      noWritesWarning = `${lockOwner(view)} has the leader lock and takes no writes yet: ${because}`
     }
-    if (progress?.kind === 'failed') return text(503, `${progress.text}${refusal(call, begunMs, view)}`)
+    if (progress?.kind === 'failed') return text(503, `${progress.text}${refusalSuffix(call, begunMs, view)}`)
   }
   // What the switchover still waits for goes only into the log, because programs match the text of the answer.
-  if (awaited !== '') call.log.warning(awaited)
+  if (noWritesWarning !== '') call.log.warning(noWritesWarning)
   // The wait can be shorter than its limit, because an agent that stops ends it early.
   const waitedSeconds = Math.min(limitSeconds, Math.round(elapsedMs(since, clock.now()) / 1000))
   return text(503, statusUnknown(request.action, waitedSeconds))
@@ -195,22 +196,23 @@ async function whyNoWrites(
   if (!leader) return 'it has no member key'
   // A manual failover may be meant to give a lone member the lock, so only a switchover waits for a standby.
   const awaitsStandby = action === 'switchover' && commitsNeedStandby(view, settings)
-  const isFollowed = view.members.some(
+  const hasStreamingStandby = view.members.some(
     ({ data }) => data.replicationState === 'streaming' && data.timeline === leader.timeline,
   )
-  const published = writeObstacle(leader.role, leader.problems) ?? (awaitsStandby && !isFollowed ? NO_STANDBY : null)
+  const publishedObstacle =
+    writeObstacle(leader.role, leader.problems) ?? (awaitsStandby && !hasStreamingStandby ? NO_STANDBY : null)
   const { apiUrl } = leader
-  if (apiUrl === null) return published
+  if (apiUrl === null) return publishedObstacle
   const reply = await within(call, Math.min(leftMs, POLL_MAX_MS), (budget) =>
     call.control.insight.ask(apiUrl, { method: 'GET', endpoint: 'leader?writable=true' }, budget),
   )
-  if (reply.kind === 'silent' || (reply.status !== 200 && reply.status !== 503)) return published
+  if (reply.kind === 'silent' || (reply.status !== 200 && reply.status !== 503)) return publishedObstacle
   // Patroni ignores `writable`. Its role is `primary` once recovery has ended.
-  const said = parseJson(reply.body)
-  const isWritable = reply.status === 200 && isObject(said) && parseRole(said['role']) === 'primary'
-  if (!isWritable) return published ?? 'GET /leader?writable=true fails there'
-  // The health check passes for the first seconds in which commits wait.
-  const senders = new Fields(said).list('replication', (sender) => sender.text('sync_state'))
+  const leaderStatus = parseJson(reply.body)
+  const isWritable = reply.status === 200 && isObject(leaderStatus) && parseRole(leaderStatus['role']) === 'primary'
+  if (!isWritable) return publishedObstacle ?? 'GET /leader?writable=true fails there'
+  // `/leader?writable=true` still answers 200 during the first seconds in which commits wait, so the list of WAL senders is checked too.
+  const senders = new Fields(leaderStatus).list('replication', (sender) => sender.text('sync_state'))
   return awaitsStandby && !senders.some((syncState) => syncState === 'sync' || syncState === 'quorum')
     ? NO_STANDBY
     : null
@@ -223,7 +225,7 @@ function commitsNeedStandby(view: ClusterView, settings: ClusterSettings): boole
 }
 
 /** Finds why the leader refused the switchover or failover, in this member's journal or else in the DCS. */
-function refusal({ control }: Call, sinceMs: number, view: ClusterView | null): string {
+function refusalSuffix({ control }: Call, sinceMs: number, view: ClusterView | null): string {
   const steps = control.journal?.(sinceMs).flatMap(({ entries }) => entries) ?? []
   const dismissed = steps.findLast(({ what, at }) => what === 'dismiss request' && at >= sinceMs)
   const because = isObject(dismissed?.detail) ? dismissed.detail['because'] : view?.failover?.refusal

@@ -18,7 +18,10 @@ import { type WaitingAgent, waitingAnswer } from './waiting.ts'
 
 /* Takes one HTTP request from its route to its answer: size limits, access control, the body, the handler and the log line. */
 
-/** The service is that of a running agent, of one that still waits for its Raft group, or of an observer. */
+/**
+ * A service is the state that all requests of one server share. It belongs to a running agent (`Service`), to an agent that still waits for its Raft
+ * group (`agent`), or to the read-only `matriarch observe` (`routes`).
+ */
 export type AnyService =
   | Service
   | (Transport & { readonly agent: WaitingAgent })
@@ -38,14 +41,14 @@ const LOGGED_TARGET_MAX = 500
 
 /**
  * Serves one request, synchronously if the answer is at hand. It never throws.
- * @param mayKeep tells whether the connection may be kept alive. It is called when the answer is ready, because the server may have begun to stop
+ * @param mayKeepAlive says whether the connection may be kept alive. It is called when the answer is ready, because the server may have begun to stop
  * since the request came
  */
 export function serve(
   request: IncomingMessage,
   response: ServerResponse,
   service: AnyService,
-  mayKeep: () => boolean,
+  mayKeepAlive: () => boolean,
 ): void {
   if (service.isStatusOnly && !(request.method === 'GET' && request.url === '/patroni')) {
     request.socket.destroy()
@@ -54,7 +57,7 @@ export function serve(
   const started = service.log.isDebug === false ? null : service.clock.now()
   const { remoteAddress } = request.socket
   const finish = (answer: ApiResponse): void => {
-    if (!mayKeep() || !isKeptAlive(request, service)) response.shouldKeepAlive = false
+    if (!mayKeepAlive() || !isKeptAlive(request, service)) response.shouldKeepAlive = false
     send(request, response, answer, service)
     if (started === null) return
     logRequest(request, remoteAddress, answer.status, elapsedMs(started, service.clock.now()), service)
@@ -62,10 +65,10 @@ export function serve(
   try {
     const answer = answerTo(request, response, service)
     if (answer instanceof Promise)
-      answer.then(finish, (error: unknown) => finish(failed(request, remoteAddress, error, service)))
+      answer.then(finish, (error: unknown) => finish(internalErrorAnswer(request, remoteAddress, error, service)))
     else finish(answer)
   } catch (error) {
-    finish(failed(request, remoteAddress, error, service))
+    finish(internalErrorAnswer(request, remoteAddress, error, service))
   }
 }
 
@@ -105,9 +108,10 @@ function callHandler<Control extends ReadingControl>(
   if (route.guard === null) return route.handler({ method, ...target, body: NO_BODY }, call)
   return accessRefusal(message, route, status, service).then(async (refusal) => {
     if (refusal) return refusal
+    // The journal records who has asked for a change. Requests of routers, and routes with another guard such as the failsafe calls, are left out.
     if (method !== 'GET' && route.guard === 'members-of-view' && !route.isForRouters)
       service.control.noteRequest?.({
-        request: `${method} /${target.segment}${passedOnWords(target)}`,
+        request: `${method} /${target.segment}${forwardedActionText(target)}`,
         by: service.config.authentication?.username ?? null,
         from: clientOf(message).address,
         ...purposeOf(target),
@@ -119,7 +123,7 @@ function callHandler<Control extends ReadingControl>(
 }
 
 /** Describes, for the journal, the action that the dashboard asks this member to forward. */
-function passedOnWords({ segment, query }: Target): string {
+function forwardedActionText({ segment, query }: Target): string {
   if (segment !== 'dashboard') return ''
   return inOneLine(`: ${query.get('action') ?? ''} ${query.get('member') ?? ''}`, 100)
 }
@@ -204,7 +208,7 @@ async function readBody(
   }
 }
 
-function failed(
+function internalErrorAnswer(
   request: IncomingMessage,
   remoteAddress: string | undefined,
   error: unknown,

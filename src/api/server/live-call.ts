@@ -13,7 +13,10 @@ export interface Wire {
   once(event: 'close', listener: () => void): unknown
 }
 
-/** Implements `Call` for a real request. It creates the abort signal only for handlers that read it. */
+/**
+ * The context that a REST handler gets with one request: the member's status and the server's shared services. The signal that aborts when the client
+ * disconnects is created on first use, because most handlers never read it.
+ */
 export class LiveCall<Control extends ReadingControl> implements Call<Control> {
   readonly status: MemberStatus
   readonly #service: Service<Control>
@@ -50,6 +53,7 @@ export class LiveCall<Control extends ReadingControl> implements Call<Control> {
     return this.#service.dashboard
   }
 
+  /** `guarded` means that the API is configured with a password or with client certificates. */
   get access(): Call['access'] {
     const { authentication, certfile, verifyClient } = this.#service.config
     return authentication !== null || (certfile !== null && verifyClient !== 'none') ? 'guarded' : 'open'

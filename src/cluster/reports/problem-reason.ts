@@ -4,13 +4,13 @@
  * never change.
  */
 
-interface Sign {
+interface ReasonPattern {
   readonly codes: readonly string[]
   /** The text of an older agent contains one of these. */
   readonly phrases: readonly string[]
 }
 
-const SIGNS = {
+const REASON_PATTERNS = {
   members_absent: { codes: ['bootstrap_waits'], phrases: ['Waiting for'] },
   wal_not_known_missing: { codes: ['cannot_reach_leader'], phrases: ['nothing shows that WAL is missing'] },
   old_data_immovable: { codes: ['cannot_copy'], phrases: ['moved aside', 'set aside'] },
@@ -28,24 +28,27 @@ const SIGNS = {
     codes: ['cannot_start', 'cannot_reach_leader', 'archive_fails'],
     phrases: ['log says why', 'log of PostgreSQL says why', 'FATAL line says why'],
   },
-} as const satisfies Readonly<Record<string, Sign>>
+} as const satisfies Readonly<Record<string, ReasonPattern>>
 
-export type ProblemReason = keyof typeof SIGNS
-const REASONS = Object.keys(SIGNS) as readonly ProblemReason[]
+export type ProblemReason = keyof typeof REASON_PATTERNS
+const REASONS = Object.keys(REASON_PATTERNS) as readonly ProblemReason[]
 
 /** The reasons that a problem with this code can have. */
 export function possibleReasons(code: string): readonly ProblemReason[] {
-  return REASONS.filter((reason) => (SIGNS[reason] as Sign).codes.includes(code))
+  return REASONS.filter((reason) => (REASON_PATTERNS[reason] as ReasonPattern).codes.includes(code))
 }
 
-interface Published {
+interface PublishedProblem {
   readonly code: string
   readonly text: string
   readonly reasons?: readonly ProblemReason[]
 }
 
-export function reasonsOf({ code, text, reasons }: Published): readonly ProblemReason[] {
-  return reasons ?? possibleReasons(code).filter((reason) => SIGNS[reason].phrases.some((one) => text.includes(one)))
+export function reasonsOf({ code, text, reasons }: PublishedProblem): readonly ProblemReason[] {
+  return (
+    reasons ??
+    possibleReasons(code).filter((reason) => REASON_PATTERNS[reason].phrases.some((one) => text.includes(one)))
+  )
 }
 
 const NEXT_SENTENCE = /\. [A-Z].*/

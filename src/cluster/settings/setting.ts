@@ -1,7 +1,10 @@
 import { isObject, type Json, type JsonObject } from '../text/json.ts'
 import { parseBool, parseInteger } from '../text/values.ts'
 
-/** The parts that the rows of `setting-table.ts` are made of. */
+/**
+ * Each key of the dynamic configuration is declared once, as a row of `setting-table.ts`, from which its parsing, validation and documentation
+ * follow. This file has the types and constructors of those rows.
+ */
 
 /** The values that a setting accepts. */
 export interface Kind<T> {
@@ -56,12 +59,12 @@ export function optional<T>(kind: Kind<T>, notes: Notes): Setting<T> {
 /** A setting whose `read` gives the default in place of a missing or invalid value. */
 export function setting<T>(
   kind: Kind<T>,
-  written: Json,
+  defaultValue: Json,
   notes: Notes,
 ): Setting<T> & { readonly read: (value: Json | undefined) => T } {
-  const fallback = kind.parse(written)
-  if (fallback === undefined) throw new Error(`the default ${JSON.stringify(written)} is not ${kind.expected}`)
-  return { ...kind, ...notes, default: written, read: (value) => kind.parse(value) ?? fallback }
+  const fallback = kind.parse(defaultValue)
+  if (fallback === undefined) throw new Error(`the default ${JSON.stringify(defaultValue)} is not ${kind.expected}`)
+  return { ...kind, ...notes, default: defaultValue, read: (value) => kind.parse(value) ?? fallback }
 }
 
 export const whole = (expected: string, unit?: string): Kind<number> => ({

@@ -21,6 +21,9 @@ export interface HostTls {
 export const OTHER_LAYOUT =
   'its servers do not share one certificate, key and CA file, as those of matriarch init do. Replace the files yourself, and reload the agent'
 
+/**
+ * Finds the three TLS files in the local configuration. Returns `null` unless they are three distinct files that all TLS servers of the host share.
+ */
 export function hostTls(document: JsonObject): HostTls | null {
   const uses = certificateUses(document)
   const [first] = uses
@@ -57,13 +60,15 @@ export async function changeHostCertificates(
   if (text === '') return `${part}: expected certificates in PEM format`
   const uses = certificateUses(document)
   const before = await readCertificateFiles(uses, readText)
-  const unread = [files.certificate, files.key, files.authorities].find((path) => !before.has(path))
-  if (unread) return `${unread} cannot be read`
-  const known = judgeCertificates(uses, before, nowMs).findings
+  const unreadable = [files.certificate, files.key, files.authorities].find((path) => !before.has(path))
+  if (unreadable) return `${unreadable} cannot be read`
+  const faultsBefore = judgeCertificates(uses, before, nowMs).findings
   const after = judgeCertificates(uses, new Map([...before, [files[part], text]]), nowMs).findings
   // Only new faults refuse the change. An existing fault, such as an expired certificate, must not prevent the first step of its own repair.
-  const harm = after.filter((one) => one.kind !== 'expiry' && !known.some((old) => old.message === one.message))
-  if (harm.length > 0) return `after this change ${harm.map((one) => one.message).join('; ')}`
+  const newFaults = after.filter(
+    (one) => one.kind !== 'expiry' && !faultsBefore.some((old) => old.message === one.message),
+  )
+  if (newFaults.length > 0) return `after this change ${newFaults.map((one) => one.message).join('; ')}`
   await rewrite(await realpath(files[part]), text)
   return null
 }

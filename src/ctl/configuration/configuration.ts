@@ -1,3 +1,7 @@
+// The configuration of `matriarchctl` ("the tool"): where the DCS is, and how to log in to the REST API and to PostgreSQL. It may come from the local
+// agent's file, whose password files the user may be unable to read. Such an unread secret is an error only for a command that uses it, so every
+// value that may hold a secret is a getter.
+
 import { type Json, type JsonObject, sectionOf } from '../../cluster/text/json.ts'
 import { isTruthy, parseBool, textForm } from '../../cluster/text/values.ts'
 import { readEnvironment } from '../../config/environment.ts'
@@ -66,13 +70,13 @@ export async function loadConfiguration(request: ConfigurationRequest): Promise<
   const environment = readEnvironment(env)
   const own = defaultConfigFile(request)
   // If the user has named a file or a DCS in any way, the agent's file on this machine is not consulted.
-  const isNamed =
+  const isSourceGiven =
     configFile !== null ||
     dcsUrl !== null ||
     environment.configuration !== null ||
     storeConfig(environment.document).kind !== null ||
     (await files.kind(own).catch(() => 'other')) !== 'missing'
-  const foundFile = isNamed ? null : await findAgentFile(files, request.program)
+  const foundFile = isSourceGiven ? null : await findAgentFile(files, request.program)
   const path = configFile ?? foundFile ?? own
   if (path !== own && !(await isReadable(path, files))) throw notReadable(path)
   const loaded = await loadLocal({ path, environment, files, needsSecret: () => false })
@@ -179,6 +183,7 @@ function agentUrls(document: JsonObject): readonly string[] {
   const port = /:(\d+)$/.exec(address)?.[1] ?? '8008'
   const partners = sectionOf(document, 'raft')['partner_addrs']
   const hosts = (Array.isArray(partners) ? partners.map(textForm) : []).map((one) => one.replace(/:\d+$/, ''))
+  // A wildcard listen address is replaced by 127.0.0.1.
   const urls = [address.replace(/^(\*|0\.0\.0\.0|\[?::\]?)?(?=:\d+$|$)/, (host) => (host === '' ? '' : '127.0.0.1'))]
     .concat(hosts.map((host) => `${host}:${port}`))
     .map((one) => `${scheme}://${one}`)

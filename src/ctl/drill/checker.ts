@@ -1,6 +1,8 @@
 /**
  * Analyses the recording of a drill, in which clients commit numbered rows at every member during a fault. It finds the outages, the lost commits and
  * the times with two writable servers. This module is pure.
+ * An attempt is one try of one client. Its `target` is a member, or `null` for the address that applications use, and `at` is when it ended.
+ * A commit's `server` identifies one run of one postmaster on one timeline.
  * Invariant: it reports a lost commit or a second writer only with proof, and says so where it lacks the facts.
  */
 
@@ -71,12 +73,12 @@ export interface Lane {
 export function check(recording: Recording): Findings {
   const { attempts, readyAt, causedAt, endedAt, final } = recording
   const commits = commitsOf(attempts)
-  const measured = attempts.filter(({ at }) => at > readyAt)
+  const afterReady = attempts.filter(({ at }) => at > readyAt)
   const gaps = gapsOf(commits, readyAt, endedAt)
   const outages = gaps.filter(({ ms }) => ms >= STALL_MS)
-  const signs = [outages[0]?.fromMs, measured.find((one) => isTrouble(one, recording.expected))?.sentAt]
+  const faultSigns = [outages[0]?.fromMs, afterReady.find((one) => isTrouble(one, recording.expected))?.sentAt]
   const terms = termsOf(commits)
-  const firstSign = Math.min(...signs.map((at) => at ?? Infinity), terms[1]?.firstAt ?? Infinity)
+  const firstSign = Math.min(...faultSigns.map((at) => at ?? Infinity), terms[1]?.firstAt ?? Infinity)
   const faultAt = causedAt ?? (firstSign === Infinity ? null : Math.max(readyAt, firstSign))
   const lost = final.kind === 'read' ? commits.filter(({ seq }) => !final.rows.has(seq)) : null
   const inDoubt = (kind: 'unknown' | 'warned'): Findings['unknown'] => {
@@ -84,19 +86,19 @@ export function check(recording: Recording): Findings {
     const present = final.kind === 'read' ? rows.filter((seq) => final.rows.has(seq)).length : null
     return { count: rows.length, present }
   }
-  const ofApplication = commits.filter(({ target }) => target === null)
+  const applicationCommits = commits.filter(({ target }) => target === null)
   return {
     faultAtMs: faultAt === null ? null : Math.round(faultAt),
     wasDisturbed: firstSign !== Infinity,
     outage: longestOutage(commits, readyAt, endedAt),
     outages,
     applicationOutage: attempts.some(({ target }) => target === null)
-      ? longestOutage(ofApplication, readyAt, endedAt)
+      ? longestOutage(applicationCommits, readyAt, endedAt)
       : null,
     cutOff: outages.flatMap((outage) => cutOffSpans(recording, outage)),
     acknowledged: commits.length,
     lost: lost?.length ?? null,
-    losses: groups(lost ?? [], ({ server }) => server).map((some) => ({
+    losses: groupBy(lost ?? [], ({ server }) => server).map((some) => ({
       ...spanOf(some),
       member: terms.find(({ server }) => server === some[0].server)?.member ?? null,
       rows: some.map(({ seq }) => seq),
@@ -106,11 +108,11 @@ export function check(recording: Recording): Findings {
     twoWriters: twoWriters(commits),
     primaries: terms.map(({ member }) => member),
     redundancy: redundancyOf(recording, faultAt),
-    errors: groups(
-      measured.filter((one) => 'error' in one),
+    errors: groupBy(
+      afterReady.filter((one) => 'error' in one),
       ({ target, error }) => JSON.stringify([target, error]),
     ).map((some) => ({ ...spanOf(some), member: some[0].target, text: some[0].error, count: some.length })),
-    lanes: groups(attempts, ({ target }) => JSON.stringify(target))
+    lanes: groupBy(attempts, ({ target }) => JSON.stringify(target))
       .map(laneOf)
       .sort((a, b) => (b.member === null || (a.member !== null && a.member < b.member) ? -1 : 1)),
   }
@@ -129,6 +131,7 @@ export function longestOutage(
   return gapsOf(commits, since, endedAt).reduce((longest, gap) => (gap.ms > longest.ms ? gap : longest))
 }
 
+/** The periods between consecutive commits, from the last one before `since` to the end of the drill. Late answers end no gap. */
 function gapsOf(commits: readonly Pick<Commit, 'at' | 'isLate'>[], since: number, endedAt: number): readonly Outage[] {
   const times = commits.flatMap(({ at, isLate }) => (isLate ? [] : [at]))
   const edges = [times.findLast((at) => at <= since) ?? since, ...times.filter((at) => at > since)]
@@ -148,7 +151,7 @@ interface Term {
 }
 
 function termsOf(commits: readonly Commit[]): readonly Term[] {
-  return groups(commits, ({ server }) => server).map((some) => ({
+  return groupBy(commits, ({ server }) => server).map((some) => ({
     server: some[0].server,
     member: some.find(({ target }) => target !== null)?.target ?? null,
     firstAt: some[0].at,
@@ -213,10 +216,11 @@ function redundancyOf({ attempts, expected, endedAt }: Recording, faultAt: numbe
   const timely = attempts.filter(({ isLate, at }) => !isLate && at < endedAt)
   const last = commitsOf(timely).at(-1)
   if (faultAt === null || !last) return { oneStandbyMs: null, allMembersMs: null }
-  const members = groups(
+  const members = groupBy(
     timely.filter(({ target }) => target !== null),
     ({ target }) => String(target),
   ).map((own) => {
+    // This is the first attempt from which this member's client saw only commits of the final primary.
     const since = own[own.findLastIndex((one) => sourceOf(one) !== last.server) + 1]
     const isCurrent = endedAt - (own.at(-1)?.at ?? 0) <= FRESH_MS
     return { name: own[0].target, isStandby: since?.kind === 'standby', at: isCurrent && since ? since.at : Infinity }
@@ -252,7 +256,7 @@ function spanOf(some: Group<Attempt>): Span {
 
 type Group<T> = [T, ...T[]]
 
-function groups<T>(items: readonly T[], keyOf: (item: T) => string): Group<T>[] {
+function groupBy<T>(items: readonly T[], keyOf: (item: T) => string): Group<T>[] {
   const found = new Map<string, Group<T>>()
   for (const item of items) {
     const group = found.get(keyOf(item))

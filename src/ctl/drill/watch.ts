@@ -15,26 +15,27 @@ export class StoreWatch {
   failure: string | null = null
   readonly #session: Session
   readonly #place: Place
-  readonly #tell: (event: string) => void
+  readonly #reportEvent: (event: string) => void
 
-  constructor(session: Session, place: Place, view: ClusterView, tell: (event: string) => void) {
+  constructor(session: Session, place: Place, view: ClusterView, reportEvent: (event: string) => void) {
     this.#session = session
     this.#place = place
     this.view = view
-    this.#tell = tell
+    this.#reportEvent = reportEvent
   }
 
   async follow(signal: AbortSignal, seen: (view: ClusterView) => void): Promise<void> {
     for (; !signal.aborted; await this.#session.clock.sleep(EVERY_MS, signal)) {
-      const [before, wasAway] = [this.view, this.failure !== null]
+      const [before, wasUnreachable] = [this.view, this.failure !== null]
       await this.read(signal)
       if (signal.aborted) return
       const { view, failure } = this
-      if (wasAway !== (failure !== null))
-        this.#tell(wasAway ? 'The DCS answers again.' : 'The DCS does not answer the drill.')
-      if (lockOwner(view) !== lockOwner(before)) this.#tell(`${lockOwner(view) ?? 'No member'} holds the leader lock.`)
+      if (wasUnreachable !== (failure !== null))
+        this.#reportEvent(wasUnreachable ? 'The DCS answers again.' : 'The DCS does not answer the drill.')
+      if (lockOwner(view) !== lockOwner(before))
+        this.#reportEvent(`${lockOwner(view) ?? 'No member'} holds the leader lock.`)
       const voters = view.sync.voters.join(', ')
-      if (voters !== before.sync.voters.join(', ')) this.#tell(`Synchronous standbys: ${voters || 'none'}.`)
+      if (voters !== before.sync.voters.join(', ')) this.#reportEvent(`Synchronous standbys: ${voters || 'none'}.`)
       seen(view)
     }
   }

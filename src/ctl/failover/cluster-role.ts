@@ -1,3 +1,6 @@
+// Implements `matriarchctl demote-cluster` and `promote-cluster`. It warns of the risks, sets or removes `standby_cluster` in the dynamic
+// configuration through the leader's REST API, and waits until the leader has its new role.
+
 import { requiredSlots } from '../../cluster/keys/logical-slots.ts'
 import { isSystemIdentifier, leaderMember, lockOwner, memberNamed } from '../../cluster/keys/view.ts'
 import { parsePartnerSite, serversOf } from '../../cluster/partner-site.ts'
@@ -32,13 +35,13 @@ export async function changeClusterRole(session: Session, change: RoleChange): P
   const { terminal } = session
   const { action, cluster, force } = change
   const noun = action === 'demote' ? 'demotion' : 'promotion'
-  const before = await coordinator(session, cluster)
+  const before = await readClusterSnapshot(session, cluster)
   const [group] = before.groups
   const leader = lockOwner(group.view)
   if (leader === null) throw new CtlError(`Cluster has no leader, ${noun} is not possible`)
   const target = action === 'demote' ? 'standby_leader' : 'primary'
   if (leaderMember(group.view)?.data.role === target) throw new CtlError('Cluster is already in the required state')
-  await refuseOtherData(session, group, change)
+  await refuseForeignSource(session, group, change)
   terminal.write(`Current cluster topology\n${await memberTable(before)}`)
   // A swap is the planned exchange of roles between a primary cluster and its standby cluster (`swap-clusters`).
   const swap = group.settings.clusterSwap
@@ -65,7 +68,7 @@ export async function changeClusterRole(session: Session, change: RoleChange): P
  * Refuses a replication source that reports another system identifier. A source that cannot be asked is accepted, because this host may be unable to
  * reach it or to log in there.
  */
-async function refuseOtherData(session: Session, { view }: Group, change: RoleChange): Promise<void> {
+async function refuseForeignSource(session: Session, { view }: Group, change: RoleChange): Promise<void> {
   const source = parsePartnerSite(change.standbyCluster)
   if (!source || !isSystemIdentifier(view.initialize)) return
   const answers = await Promise.all(serversOf(source).map((server) => ask(session, server)))
@@ -77,7 +80,7 @@ async function refuseOtherData(session: Session, { view }: Group, change: RoleCh
 }
 
 /** `promote-cluster` and `demote-cluster` have no `--group`, so in a Citus formation they work on the coordinator. */
-function coordinator(session: Session, cluster: string): Promise<Snapshot> {
+function readClusterSnapshot(session: Session, cluster: string): Promise<Snapshot> {
   return readSnapshot(session, cluster, session.config.citus === null ? null : 0)
 }
 
@@ -110,7 +113,7 @@ async function awaitNewRole(
   while (clock.now() < deadline) {
     await clock.sleep(POLL_MS, session.signal)
     session.signal.throwIfAborted()
-    const snapshot = await coordinator(session, cluster)
+    const snapshot = await readClusterSnapshot(session, cluster)
     const { view } = snapshot.groups[0]
     const now = leaderMember(view)
     const former = memberNamed(view, leader)

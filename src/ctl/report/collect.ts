@@ -79,14 +79,14 @@ async function readFacts(
   if (members.length === 0) gaps.push(`all members: ${failed.join('; ') || 'the DCS lists none'}`)
   const statuses = new Map<string, JsonObject>()
   const ask = async (member: MemberAddress): Promise<void> => {
-    const said = await documentOf(session, member, 'patroni')
-    if (typeof said === 'string') gaps.push(`the status and the journal of ${member.name}: ${said}`)
-    else statuses.set(member.name, said)
+    const answer = await documentOf(session, member, 'patroni')
+    if (typeof answer === 'string') gaps.push(`the status and the journal of ${member.name}: ${answer}`)
+    else statuses.set(member.name, answer)
   }
   await Promise.all(members.map(ask))
   const answering = members.filter(({ name }) => statuses.has(name))
   const [dynamic, { journals, withoutJournal }] = await Promise.all([
-    view?.config?.valid ? view.config.document : rememberedConfiguration(session, place, answering),
+    view?.config?.valid ? view.config.document : configurationWithoutDcs(session, place, answering),
     readJournals(session, answering, session.clock.wallMs() - DAYS * 86_400_000),
   ])
   gaps.push(...withoutJournal.map(({ member, reason }) => `the journal of ${member}: ${reason}`))
@@ -100,7 +100,7 @@ async function readFacts(
   }
 }
 
-async function rememberedConfiguration(
+async function configurationWithoutDcs(
   session: Session,
   { cluster }: Place,
   members: readonly MemberAddress[],

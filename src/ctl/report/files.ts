@@ -1,3 +1,6 @@
+// Builds the files of the support bundle of `matriarchctl report`. The redaction first learns the secrets from the configuration, and then masks them
+// in every text. `gaps` lists what the bundle lacks, for its reader.
+
 import type { ClusterView } from '../../cluster/keys/view.ts'
 import { isObject, type Json, type JsonObject, parseJson, sectionOf } from '../../cluster/text/json.ts'
 import { printServerVersion } from '../../cluster/text/quantities.ts'
@@ -25,12 +28,12 @@ export function redactedFiles(
   )
   for (const document of [config.partial?.readable ?? config.document, dynamic ?? {}, ...tags])
     redaction.learn(document)
-  const isOwn = config.scope === cluster
+  const isLocalCluster = config.scope === cluster
   // Without the dynamic configuration its secrets are unknown and cannot be redacted, so the agents' texts, which may quote them, are left out.
   const mayQuoteAgents = dynamic !== null || (!collected.hasHeardAgent && view === null)
   const files: readonly File[] = [
     ['versions.txt', redaction.text([author, ...[...statuses].map(versionsOf).sort(), ''].join('\n'))],
-    ...(isOwn ? [['settings/local.json', printed(redaction.configuration(config.written))] as const] : []),
+    ...(isLocalCluster ? [['settings/local.json', printed(redaction.configuration(config.written))] as const] : []),
     ...(dynamic ? [['settings/dynamic.json', printed(redaction.configuration(dynamic))] as const] : []),
     ...(mayQuoteAgents ? agentFiles(collected, redaction) : []),
   ]
@@ -40,7 +43,7 @@ export function redactedFiles(
       ({ path }) => `the check that no text quotes ${path.join('.')}, because its file cannot be read`,
     ),
     ...(dynamic ? [] : [mayQuoteAgents ? 'the dynamic configuration' : UNKNOWN_SECRETS]),
-    `the configuration files of ${isOwn && config.member ? `members other than ${config.member.name}` : 'the members'}, and the logs of the agents and of PostgreSQL`,
+    `the configuration files of ${isLocalCluster && config.member ? `members other than ${config.member.name}` : 'the members'}, and the logs of the agents and of PostgreSQL`,
   ]
   return { files, gaps: gaps.map((gap) => redaction.text(gap)) }
 }
@@ -53,17 +56,17 @@ function agentFiles({ view, diagnoses, statuses, journals }: Collected, redactio
   // Each string of a JSON document is redacted separately. Redaction masks the rest of a line after a password, which would break the JSON.
   const output = (text: string): string => {
     const document = parseJson(text)
-    return isObject(document) ? printed(withTexts(document, (one) => redaction.text(one))) : redaction.text(text)
+    return isObject(document) ? printed(mapStrings(document, (one) => redaction.text(one))) : redaction.text(text)
   }
   return [
     ...[...diagnoses].map(([name, text]): File => [`matriarchctl/${name}`, output(text)]),
-    ...(view ? [['dcs.json', printed(redaction.object(keysOf(view)))] as const] : []),
+    ...(view ? [['dcs.json', printed(redaction.object(dcsKeysDocument(view)))] as const] : []),
     ...[...statuses].map(([name, status]) => ofMember(name, 'status.json', status)),
     ...journals.map(({ member, records }) => ofMember(member, 'journal.json', asDocument({ records }))),
   ]
 }
 
-function keysOf({ initialize, leader, status, sync, failover, members }: ClusterView): JsonObject {
+function dcsKeysDocument({ initialize, leader, status, sync, failover, members }: ClusterView): JsonObject {
   const raw = Object.fromEntries(members.map(({ name, data }) => [name, data.raw]))
   return asDocument({ initialize, leader: leader?.name ?? null, status, sync, failover, members: raw })
 }
@@ -74,10 +77,10 @@ function versionsOf([name, status]: readonly [string, JsonObject]): string {
   return `${name}: agent ${textForm(sectionOf(status, 'patroni')['version'] ?? 'unknown')}, PostgreSQL ${postgres}`
 }
 
-function withTexts(value: Json, change: (text: string) => string): Json {
-  if (Array.isArray(value)) return (value as readonly Json[]).map((one) => withTexts(one, change))
+function mapStrings(value: Json, change: (text: string) => string): Json {
+  if (Array.isArray(value)) return (value as readonly Json[]).map((one) => mapStrings(one, change))
   if (isObject(value))
-    return Object.fromEntries(Object.entries(value).map(([key, one]) => [key, withTexts(one, change)]))
+    return Object.fromEntries(Object.entries(value).map(([key, one]) => [key, mapStrings(one, change)]))
   return typeof value === 'string' ? change(value) : value
 }
 

@@ -1,3 +1,6 @@
+// Restarts several members for `matriarchctl restart`, one at a time. It stops at the first member that does not come back, so that a bad setting
+// cannot take down all of them.
+
 import { lockOwner } from '../../cluster/keys/view.ts'
 import { parseProblems } from '../../cluster/reports/member-problem.ts'
 import { needsNoStream } from '../../cluster/reports/stream-need.ts'
@@ -10,7 +13,7 @@ import type { MemberAnswer, Session } from '../session.ts'
 
 export const COME_BACK_MS = 600_000
 
-const COMING_BACK: Work = {
+const BACK_IN_SERVICE: Work = {
   announcement: 'Waiting for members to be in service again: ',
   finished: (name) => `Member ${name} is in service again`,
   isDone: (_name, status) => isInService(status),
@@ -19,7 +22,7 @@ const COMING_BACK: Work = {
 
 /** The answer of a member that `--pending` or `--pg-version` does not apply to. */
 export const NOT_MEANT = 'restart conditions are not satisfied'
-const FAILED = 'restart failed'
+const RESTART_FAILED = 'restart failed'
 
 export type Restart = (target: Target) => Promise<MemberAnswer>
 
@@ -35,20 +38,20 @@ export async function restartInTurn(
   wait: boolean,
 ): Promise<void> {
   for (const [i, target] of members.entries()) {
-    const rest = [...new Set(members.slice(i + 1))].filter((one) => one !== target)
+    const remaining = [...new Set(members.slice(i + 1))].filter((one) => one !== target)
     const answer = await restart(target)
-    if (rest.length > 0) {
+    if (remaining.length > 0) {
       const failure = await awaitReturn(session, target, answer)
-      if (failure) throw new CtlError(`Stopped because ${failure}. Not restarted: ${nameList(rest)}`)
-    } else if (textOf(answer) === FAILED) await tellReason(session, target)
-    else if (wait && isAnswer(answer, 200)) await follow(session, [target], COMING_BACK)
+      if (failure) throw new CtlError(`Stopped because ${failure}. Not restarted: ${nameList(remaining)}`)
+    } else if (textOf(answer) === RESTART_FAILED) await tellReason(session, target)
+    else if (wait && isAnswer(answer, 200)) await follow(session, [target], BACK_IN_SERVICE)
   }
 }
 
 /** Waits for a member to return after its restart. Returns why no other member may be stopped now, or `null`. */
 export async function awaitReturn(session: Session, target: Target, answer: MemberAnswer): Promise<string | null> {
   if (textOf(answer) === NOT_MEANT) return null
-  if (textOf(answer) === FAILED) await tellReason(session, target)
+  if (textOf(answer) === RESTART_FAILED) await tellReason(session, target)
   if (!isAnswer(answer, 200)) return `${target.name} failed to restart`
   return (await follow(session, [target], backAsBefore(target))) ? null : `${target.name} is not back in service`
 }
@@ -64,7 +67,7 @@ export function textOf(answer: MemberAnswer): string | null {
 function backAsBefore({ name, member, group }: Target): Work {
   const streamed = member.data.replicationState === 'streaming' && lockOwner(group.view) !== name
   return {
-    ...COMING_BACK,
+    ...BACK_IN_SERVICE,
     isDone: (_name, status) =>
       status['state'] === 'running' &&
       (!streamed || isLeading(status) || status['replication_state'] === 'streaming' || needsNoStream(status)),

@@ -7,7 +7,7 @@ import { type Problem, shownWays, type Way } from '../../cluster/reports/problem
 import { itemsOf, placeOf } from '../../diagnostics/status/problems/items.ts'
 import { wrap } from './wrap.ts'
 
-const SIGNS = { error: ' ! ', warning: ' ! ', note: ' - ' } as const
+const BULLETS = { error: ' ! ', warning: ' ! ', note: ' - ' } as const
 
 /** What is left out of the items under TO DO when the output of `status` would not fit the screen. */
 export interface Cuts {
@@ -25,7 +25,7 @@ export function todoLines(problems: readonly Problem[], width: number, cuts: Cut
   return listed.flatMap((problem, at) => {
     const { severity, text, consequences = [] } = problem
     const isRepeated = at > 0 && shownWays(problem).length > 0 && adviceOf(problem) === adviceOf(listed[at - 1])
-    const own = !cuts.lesserAdvice
+    const shortened = !cuts.lesserAdvice
       ? problem
       : severity === 'note'
         ? withWays(problem, [])
@@ -33,7 +33,7 @@ export function todoLines(problems: readonly Problem[], width: number, cuts: Cut
           ? withWays({ ...problem, text: `${text} (same remedy)` }, [])
           : problem
     return [
-      ...itemLines(SIGNS[severity], withoutKnownStarts(own, listed.slice(0, at)), width),
+      ...itemLines(BULLETS[severity], withoutRepeatedStartHost(shortened, listed.slice(0, at)), width),
       ...consequenceLines(consequences, width, cuts),
     ]
   })
@@ -43,7 +43,7 @@ export function todoLines(problems: readonly Problem[], width: number, cuts: Cut
 export function laterLines(notes: readonly Problem[], width: number): readonly string[] {
   if (notes.length === 0) return []
   const [first = '', ...rest] = wrap(`Can wait: ${headlinesOf(notes)}`, width - 3, '   ')
-  return [SIGNS.note + first.trimStart(), ...rest]
+  return [BULLETS.note + first.trimStart(), ...rest]
 }
 
 function headlinesOf(problems: readonly Problem[]): string {
@@ -69,7 +69,7 @@ function withoutNewHosts(problem: Problem): Problem {
 }
 
 /** Removes the advice to start a host if an earlier item already gives it for the same host. */
-function withoutKnownStarts(problem: Problem, earlier: readonly Problem[]): Problem {
+function withoutRepeatedStartHost(problem: Problem, earlier: readonly Problem[]): Problem {
   const started = earlier.flatMap(({ ways }) => ways.filter(({ action }) => action === 'start_host'))
   const isKnown = ({ action, member }: Way): boolean =>
     action === 'start_host' && member !== null && started.some((one) => one.member === member)

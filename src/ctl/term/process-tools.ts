@@ -1,3 +1,6 @@
+// The real implementation of `Tools`, through which the commands of `matriarchctl` use files, editors, pagers and shell commands. It also tracks what
+// Ctrl-C has to respect: temporary files to remove, a child program that has the terminal, and work that must clean up before the exit.
+
 import { spawn } from 'node:child_process'
 import { randomBytes } from 'node:crypto'
 import { accessSync, constants, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs'
@@ -29,13 +32,13 @@ export function processTools(env: NodeJS.ProcessEnv): ProcessTools {
   let terminalUsers = 0
   let protectedWork: AbortController | null = null
   let pressedAt: number | null = null
-  const set = (name: string): string | null => env[name] || null
+  const variable = (name: string): string | null => env[name] || null
   const which = (name: string): string | null => {
     if (name.includes('/')) return isExecutable(name) ? name : null
     const folders = (env['PATH'] ?? '').split(delimiter)
     return folders.map((folder) => join(folder, name)).find(isExecutable) ?? null
   }
-  const lend = async <T>(use: () => Promise<T>): Promise<T> => {
+  const withTerminalLent = async <T>(use: () => Promise<T>): Promise<T> => {
     terminalUsers += 1
     try {
       return await use()
@@ -44,7 +47,7 @@ export function processTools(env: NodeJS.ProcessEnv): ProcessTools {
     }
   }
   return {
-    env: set,
+    env: variable,
     which,
     readFile: async (path) => {
       try {
@@ -86,7 +89,7 @@ export function processTools(env: NodeJS.ProcessEnv): ProcessTools {
     },
     // An existing program is run directly, even if its path has spaces. Any other text may have arguments, so the shell runs it.
     runWithTerminal: (commandLine, argument) =>
-      lend(() =>
+      withTerminalLent(() =>
         which(commandLine) === null
           ? exitCode('/bin/sh', ['-c', `${commandLine} "$@"`, commandLine, argument])
           : exitCode(commandLine, [argument]),
@@ -95,7 +98,7 @@ export function processTools(env: NodeJS.ProcessEnv): ProcessTools {
       serveLocally(service, signal).catch((error: Error) => {
         throw new CtlError(error.message)
       }),
-    page: (program, args, text) => lend(() => runPager(program, args, text)),
+    page: (program, args, text) => withTerminalLent(() => runPager(program, args, text)),
     cleanUp: () => {
       for (const path of temporary) rmSync(path, { force: true })
     },

@@ -93,6 +93,7 @@ export async function copyCluster(
   const dcs = isObject(bootstrap['dcs']) ? bootstrap['dcs'] : {}
   const pointer = parseUpgradePointer(dcs['upgrade'])
   if (!member || !pointer) throw new CtlError('copy is for agents of a new cluster: see matriarchctl upgrade member')
+  // `pointer.of` is the scope of the old cluster, which has the upgrade record.
   const stored = await recordOf(session, pointer.of)
   if (!stored) throw new CtlError(`${pointer.of} is not prepared any more`)
   const { record } = stored
@@ -105,11 +106,11 @@ export async function copyCluster(
       throw new CtlError(`${record.peer} was copied already. To start over: matriarchctl upgrade abort ${pointer.of}`)
     const source = await inspectSource(server)
     const { old, target } = await bothInstallations(session, source.version, { to, binDir: member.binDir }, oldBinDir)
-    const here = await collationVersion(signal)
+    const hostGlibcVersion = await collationVersion(signal)
     // An agent would mistake a partial data directory for a cluster, so the data move there only when they are complete.
     const dataDir = await realpath(member.dataDir).catch(() => member.dataDir)
     const folder = scratchFolder(`${dataDir}.copy`)
-    const fresh = join(folder, 'new')
+    const newDataDir = join(folder, 'new')
     let position = ''
     const display = new ProgressDisplay(session)
     const making = makeNewData(
@@ -118,7 +119,7 @@ export async function copyCluster(
         old,
         target,
         user: server.login.user,
-        dataDir: fresh,
+        dataDir: newDataDir,
         workDir: join(folder, 'old'),
         logDir: logFolderOf(dataDir),
         position: async () => {
@@ -126,8 +127,9 @@ export async function copyCluster(
           position = await alignSlots(server, record.slots)
           return { lsn: position, primary: { ...server.login, ...replicationUser(member) } }
         },
+        // Indexes on text have to be rebuilt if this host sorts text with another version of glibc or ICU than the old cluster.
         reindexes:
-          (source.collationVersion !== null && source.collationVersion !== here) ||
+          (source.collationVersion !== null && source.collationVersion !== hostGlibcVersion) ||
           (await hasOtherIcu(source, server.login, target, signal)),
         onStep: (step) => {
           display.clear()
@@ -151,8 +153,8 @@ export async function copyCluster(
     )
     const made = await display.during(() => making)
     if (made.kind === 'failed') throw new CtlError(`The copy has failed at ${made.step}: ${made.reason}`)
-    await copyAccessFiles(server, fresh)
-    await rename(fresh, dataDir)
+    await copyAccessFiles(server, newDataDir)
+    await rename(newDataDir, dataDir)
     for (const { name, tookMs } of made.steps) log.info(`${name}: ${(tookMs / 1000).toFixed(1)} s`)
   } finally {
     server.close()

@@ -1,3 +1,7 @@
+// Keeps the agent's cached copy of the cluster's keys (dcs/tree/mirror.ts) current on Consul. Consul has no watch stream, only blocking queries: a
+// read that returns once the index of the requested keys has passed a given one. A listing is the result of one such read, and its revision is that
+// index.
+
 import { KEYS } from '../../cluster/keys/view.ts'
 import { elapsedMs, type Instant, LONG_AGO, later } from '../../cluster/time.ts'
 import type { Answer, Gateway } from '../../http/gateway.ts'
@@ -51,7 +55,7 @@ export class PrefixSource implements Source {
   async list(budget: Budget): Promise<Listing | string> {
     if (!this.#last) return this.#listConsistently(budget)
     const answer = await this.#deps.gateway.call(this.#request('', {}), budget, 'persist')
-    return this.#wentBack(answer) ? this.#listConsistently(budget) : this.#read(answer)
+    return this.#hasIndexGoneBack(answer) ? this.#listConsistently(budget) : this.#acceptListing(answer)
   }
 
   /**
@@ -60,10 +64,10 @@ export class PrefixSource implements Source {
    * `consistency` says, this is used for the first read, and to repeat a read whose index has gone back.
    */
   async #listConsistently(budget: Budget): Promise<Listing | string> {
-    return this.#read(await this.#deps.gateway.call(this.#request('', {}, 'consistent'), budget, 'persist'))
+    return this.#acceptListing(await this.#deps.gateway.call(this.#request('', {}, 'consistent'), budget, 'persist'))
   }
 
-  #wentBack(answer: Answer): boolean {
+  #hasIndexGoneBack(answer: Answer): boolean {
     const index = answer.kind === 'answer' ? answer.headers['x-consul-index'] : undefined
     return index !== undefined && this.#last !== null && isNewer(this.#last.revision, index)
   }
@@ -80,10 +84,10 @@ export class PrefixSource implements Source {
         if (signal.aborted) break
         if (failure !== null) return trouble(failure)
       }
-      const answer = await this.#wait('', index, loopWaitMs, signal)
-      const listing = this.#wentBack(answer)
+      const answer = await this.#blockingQuery('', index, loopWaitMs, signal)
+      const listing = this.#hasIndexGoneBack(answer)
         ? await withBudget(clock, timing().retryTimeoutMs, signal, (budget) => this.#listConsistently(budget))
-        : this.#read(answer)
+        : this.#acceptListing(answer)
       if (signal.aborted) break
       if (typeof listing === 'string') return trouble(listing)
       if (listing.revision !== index) sink.listed(listing)
@@ -95,22 +99,22 @@ export class PrefixSource implements Source {
 
   /** Watches only the urgent keys, until one of them changes or a listing shows something new. @returns the reason if a query has failed */
   async #watchUrgentKeys({ keys }: Listing, signal: AbortSignal): Promise<string | null> {
-    const rest = new AbortController()
-    const end = (): void => rest.abort()
+    const quietWatch = new AbortController()
+    const end = (): void => quietWatch.abort()
     signal.addEventListener('abort', end, { once: true })
-    this.#quietWatch = rest
-    const ended = aborted(rest.signal)
+    this.#quietWatch = quietWatch
+    const ended = aborted(quietWatch.signal)
     const waits = URGENT.flatMap((name) => {
       const known = keys.filter(({ key }) => key.startsWith(name))
       // A missing key is not watched, because a blocking query for it would return at each write of a key nearby.
-      return known.length === 0 ? [] : [this.#untilChanged(name, versionsOf(known), rest.signal)]
+      return known.length === 0 ? [] : [this.#untilChanged(name, versionsOf(known), quietWatch.signal)]
     })
     try {
       return await Promise.race([ended, ...waits])
     } finally {
       this.#quietWatch = null
       signal.removeEventListener('abort', end)
-      rest.abort()
+      quietWatch.abort()
     }
   }
 
@@ -121,7 +125,7 @@ export class PrefixSource implements Source {
   async #untilChanged(name: string, known: string, signal: AbortSignal): Promise<string | null> {
     let index = '0'
     while (!signal.aborted) {
-      const answer = await this.#wait(name, index, LONGEST_WAIT_MS, signal)
+      const answer = await this.#blockingQuery(name, index, LONGEST_WAIT_MS, signal)
       if (answer.kind === 'unreachable') return answer.reason
       const listing = readListing(this.#deps.prefix, answer)
       if (!listing || versionsOf(listing.keys) !== known) return null
@@ -130,7 +134,7 @@ export class PrefixSource implements Source {
     return null
   }
 
-  async #wait(name: string, index: string, waitMs: number, signal: AbortSignal): Promise<Answer> {
+  async #blockingQuery(name: string, index: string, waitMs: number, signal: AbortSignal): Promise<Answer> {
     const { gateway, clock, timing } = this.#deps
     // Consul adds up to a sixteenth of the requested wait time as jitter.
     const deadline = later(clock.now(), (waitMs * 17) / 16 + timing().retryTimeoutMs)
@@ -139,7 +143,7 @@ export class PrefixSource implements Source {
     return gateway.wait(request, { deadline, signal: time.signal }).finally(time.done)
   }
 
-  #read(answer: Answer): Listing | string {
+  #acceptListing(answer: Answer): Listing | string {
     if (answer.kind === 'unreachable') return answer.reason
     const listing = readListing(this.#deps.prefix, answer)
     if (!listing) return `Consul answered ${answer.status} ${answer.body.slice(0, 200).trim()}`

@@ -37,7 +37,9 @@ export class Etcd3Tree implements Tree {
     return waitForStore('etcd', { clock, log, timing: timing.now }, signal, (budget) => this.#connect(budget))
   }
 
-  /** Makes one attempt to find the servers, log in and get a lease. After `stopped` the caller may try again. */
+  /**
+   * Makes one attempt to find the servers, log in and get a lease. `stopped` is a failure that the caller may retry, and `fatal` one that it may not.
+   */
   async #connect(budget: Budget): Promise<StartOutcome> {
     const { topology, session, member, useProxies } = this.#parts
     let found = await topology.discover(budget, false)
@@ -75,8 +77,8 @@ export class Etcd3Tree implements Tree {
       return { kind: 'done', value: new Map(keys) }
     }
     const { mirror } = member
-    const patienceMs = useProxies ? timing.now.loopWaitMs : timing.now.ttlMs
-    if (!(await mirror.whenCurrent(budget, patienceMs))) return { kind: 'unknown', reason: mirror.trouble }
+    const watchSilenceMs = useProxies ? timing.now.loopWaitMs : timing.now.ttlMs
+    if (!(await mirror.whenCurrent(budget, watchSilenceMs))) return { kind: 'unknown', reason: mirror.trouble }
     return { kind: 'done', value: mirror.cache.keys }
   }
 
@@ -103,6 +105,7 @@ export class Etcd3Tree implements Tree {
   async keep(held: Held, budget: Budget): Promise<KeepOutcome> {
     const { member, prefix } = this.#parts
     if (!member) return { kind: 'not-held' }
+    // With `always` the keep-alive is really sent, and the key is read back. Otherwise a recent keep-alive is enough.
     const lease = await (held.always
       ? member.lease.refreshWithMajority(prefix + held.key, budget)
       : member.lease.ensure(budget))
@@ -119,6 +122,7 @@ export class Etcd3Tree implements Tree {
     return this.#parts.writes.deleteAll(budget)
   }
 
+  /** Marks the mirror as outdated, so that the next read does not use it. */
   contradict(why: string): void {
     this.#parts.member?.mirror.contradict(why)
   }

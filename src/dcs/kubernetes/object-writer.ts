@@ -1,3 +1,6 @@
+// Kubernetes has no conditional write of one key, only of a whole object by its resourceVersion. So each round of a write checks the conditions on
+// the cached object (`known`), and patches that version of it. After a conflict it reads the object again, and begins another round.
+
 import { KEYS } from '../../cluster/keys/view.ts'
 import type { JsonObject } from '../../cluster/text/json.ts'
 import { type Answer, messageOf, type Request } from '../../kubernetes/gateway.ts'
@@ -63,7 +66,8 @@ export class ObjectWriter {
         return this.#applied(part, write, object, unanswered.lease)
       const keys = known.keys(part)
       const present = keys.get(key) ?? null
-      const isMet = (condition: Condition): boolean => holds(condition, keys) || isRenewed(write, condition, object)
+      const isMet = (condition: Condition): boolean =>
+        holds(condition, keys) || isOnlyRenewalSince(write, condition, object)
       if (!write.when.some((conditions) => conditions.every(isMet))) {
         if (isFresh) return { kind: 'not-applied', present, lease: null }
         // The known object may be outdated, so it is read again before the write is refused.
@@ -73,8 +77,8 @@ export class ObjectWriter {
         continue
       }
       if (to === null && present === null) return { kind: 'applied', version: null, lease: null }
-      const also = beside ? annotationsFor(beside.key, beside.text) : {}
-      const changes = { ...this.#changes(part, write, object), ...also }
+      const besideChanges = beside ? annotationsFor(beside.key, beside.text) : {}
+      const changes = { ...this.#changes(part, write, object), ...besideChanges }
       const lease = key === KEYS.leader && to ? { sentAt: clock.now(), lastsMs: this.#parts.timing.now.ttlMs } : null
       const formerLeaders = lease ? labelledAsLeader(this.#parts) : []
       const answer = await this.#send(part, write, object, changes, budget)
@@ -86,6 +90,7 @@ export class ObjectWriter {
       }
       const reason = `${places.nameOf(part)} cannot be written: ${answer.status} ${messageOf(answer.document)}`
       // After 409 another client has changed or created the object, and after 404 it was deleted.
+      // `doubtful` means that an attempt of this request got no clear answer, and so may have been applied.
       if (answer.status !== 409 && answer.status !== 404) {
         return { kind: answer.doubtful || answer.status < 400 ? 'unknown' : 'forbidden', reason }
       }
@@ -139,7 +144,9 @@ export class ObjectWriter {
     const after = changed(object?.annotations ?? {}, changes)
     const preview = { name: '', uid: '', resourceVersion: '0', labels: {}, isTerminating: false, annotations: after }
     const keys = known.keysOf(part, preview)
-    const ends = keysOf(part).map((one) => member?.mirror.ownWrites.begin(one, keys.get(one)?.text ?? null))
+    // The write is announced to the mirror (the agent's watched copy of the keys), so that its own watch event does not wake the HA loop.
+    const endOwnWrites = keysOf(part).map((one) => member?.mirror.ownWrites.begin(one, keys.get(one)?.text ?? null))
+    // The leader's Endpoints get the pod's address in the same write as the lock.
     const subsets = part === 'leader' && key === KEYS.leader ? (member?.pod.subsets(to !== null) ?? {}) : {}
     const metadata: JsonObject = {
       name: places.nameOf(part),
@@ -154,7 +161,7 @@ export class ObjectWriter {
           body: { apiVersion: 'v1', kind: places.kind, metadata, ...subsets },
         }
     return gateway.call({ ...request, metadata: 'PartialObjectMetadata' }, budget, effort).finally(() => {
-      for (const end of ends) end?.()
+      for (const end of endOwnWrites) end?.()
     })
   }
 
@@ -193,7 +200,7 @@ export class ObjectWriter {
 }
 
 /** Whether a revocation of the lock may go ahead although the version differs, because the lock was only renewed since. See `Write.strictVersion`. */
-function isRenewed({ to, strictVersion }: Write, condition: Condition, object: KubeObject | null): boolean {
+function isOnlyRenewalSince({ to, strictVersion }: Write, condition: Condition, object: KubeObject | null): boolean {
   if (!strictVersion || to !== null || condition.kind !== 'version' || condition.key !== KEYS.leader) return false
   return object !== null && isOnlyRenewedSince(object, condition.version)
 }

@@ -1,5 +1,6 @@
 /**
- * The ZooKeeper servers according to Exhibitor. During a change of topology its instances disagree, and one that was removed can go on
+ * Exhibitor is a supervisor that runs beside each ZooKeeper server, and lists the ensemble's servers over HTTP. This file polls for that list.
+ * During a change of topology the instances of Exhibitor disagree, and one that was removed can go on
  * answering with an old list. So each poll asks all instances at once, and the list that most of them report applies.
  * Invariant: only a valid answer replaces the list or the hosts to ask, so an outage loses neither.
  */

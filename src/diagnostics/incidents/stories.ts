@@ -19,16 +19,16 @@ import type { Story, StoryKind } from './story.ts'
  */
 
 /** Minor events of one member within this time form one incident. */
-const TOGETHER_MS = 30_000
+const SAME_INCIDENT_MS = 30_000
 
 /** Finds the incidents in the merged journals, oldest first. */
 export function findStories(events: readonly JournalEvent[]): readonly Story[] {
-  const all = withPromotions(acrossRejoins(events, storiesIn), events)
-  const stories = all.map((story) => withLateness(story, events)).sort((one, other) => one.from - other.from)
+  const all = withPromotions(acrossRejoins(events, incidentsIn), events)
+  const stories = all.map((story) => withLateStartFlag(story, events)).sort((one, other) => one.from - other.from)
   return withDivergedCommits(withStandingProblems(stories, events), events)
 }
 
-function storiesIn(events: readonly JournalEvent[]): readonly Story[] {
+function incidentsIn(events: readonly JournalEvent[]): readonly Story[] {
   const changes = leaderChanges(events)
   const isInLeaderChange = ({ at }: JournalEvent): boolean =>
     changes.some(({ from, until }) => at >= from && at <= until)
@@ -44,8 +44,9 @@ function storiesIn(events: readonly JournalEvent[]): readonly Story[] {
  * Marks an incident whose first event is from a member that had missed reads of the DCS, because the incident then began earlier than it
  * seems.
  */
-function withLateness(story: Story, events: readonly JournalEvent[]): Story {
+function withLateStartFlag(story: Story, events: readonly JournalEvent[]): Story {
   const first = story.events.find((event) => event.at === story.from && isStep(event, 'saw', 'leader'))
+  // An agent journals `last leader` at its first read of the DCS after its start, or after a failed read.
   const isLate = events.some(
     (one) => one.member === first?.member && one.cycle === first.cycle && isStep(one, 'saw', 'last leader'),
   )
@@ -127,7 +128,7 @@ const MINOR_INCIDENTS: { readonly saw: Kinds<Seen>; readonly decided: Kinds<Deci
   },
 }
 /** If several events happened together, the kind that comes last in this list names the incident. */
-const WEIGHT: readonly StoryKind[] = [
+const KIND_PRECEDENCE: readonly StoryKind[] = [
   'refusal',
   'start',
   'shutdown',
@@ -150,13 +151,17 @@ function minorKind(event: JournalEvent): StoryKind | null {
 }
 
 /** A restart begins within this time after its request. */
-const ASKED_MS = 10_000
+const REQUEST_TO_RESTART_MS = 10_000
 
 interface Group {
   readonly subject: string
   readonly anchors: JournalEvent[]
 }
 
+/**
+ * Builds the incidents without a change of leader. Anchors that are close in time and concern the same member (the subject) form one group. The
+ * anchor whose kind has the highest precedence names the incident, and the subject's other events of that time are added to it.
+ */
 function minorStories(
   events: readonly JournalEvent[],
   changes: readonly Story[],
@@ -177,21 +182,22 @@ function minorStories(
   return groups.map(({ subject, anchors }): Story => {
     const first = anchors[0] as JournalEvent
     // If a new agent finds its server stopped, the server went down with the previous agent or was not meant to run.
-    const isOfAgent = isStep(first, 'did', 'start agent') || isStep(first, 'did', 'stop PostgreSQL for shutdown')
+    const isAgentStartOrStop =
+      isStep(first, 'did', 'start agent') || isStep(first, 'did', 'stop PostgreSQL for shutdown')
     const isNoCrash = (one: JournalEvent): boolean =>
       expected.has(one) ||
-      (isOfAgent && isStep(one, 'saw', 'PostgreSQL is not running') && one.detail.holdsLock !== true)
+      (isAgentStartOrStop && isStep(one, 'saw', 'PostgreSQL is not running') && one.detail.holdsLock !== true)
     const significant = anchors.filter((one) => !isNoCrash(one))
-    const anchor = significant.reduce((one, other) => (weight(other) > weight(one) ? other : one))
+    const anchor = significant.reduce((one, other) => (precedenceOf(other) > precedenceOf(one) ? other : one))
     const kind = minorKind(anchor) ?? 'restart'
     const last = anchors.at(-1) ?? anchor
     // A primary that was demoted because it lost the DCS may still have its leader key when the DCS is back. Its new promotion then belongs to the
     // same incident.
-    const again =
+    const nextPromotion =
       kind === 'demotion'
         ? events.find((one) => one.at > last.at && one.member === subject && isPromotion(one))
         : undefined
-    const limit = Math.max(last.at + TOGETHER_MS, again?.at ?? 0)
+    const limit = Math.max(last.at + SAME_INCIDENT_MS, nextPromotion?.at ?? 0)
     // The events of other members belong to the incident only if the leader was lost, which concerns them all.
     const near = events.filter(
       ({ at, member }) => at >= first.at - 1000 && at <= limit && (kind === 'leaderless' || member === subject),
@@ -214,15 +220,15 @@ function minorStories(
 
 /** The dashboard can restart a member through any other member, and then that other member's journal names the client. */
 function restartAsker(events: readonly JournalEvent[], { at, member: restarted }: JournalEvent): string | null {
-  const lately = { from: at - ASKED_MS, until: at }
+  const lately = { from: at - REQUEST_TO_RESTART_MS, until: at }
   return (
     askerIn(events, lately, (request) => request === `POST /dashboard: restart ${restarted}`) ??
     askerIn(events, lately, (request, member) => request === 'POST /restart' && member === restarted)
   )
 }
 
-function weight(event: JournalEvent): number {
-  return WEIGHT.indexOf(minorKind(event) ?? 'refusal')
+function precedenceOf(event: JournalEvent): number {
+  return KIND_PRECEDENCE.indexOf(minorKind(event) ?? 'refusal')
 }
 
 function isRequest(event: JournalEvent): boolean {
@@ -235,7 +241,7 @@ function isRequest(event: JournalEvent): boolean {
  */
 function belongsTo(anchor: JournalEvent, { subject, anchors }: Group): boolean {
   const last = anchors.at(-1)
-  if (!last || anchor.at - last.at > TOGETHER_MS) return false
+  if (!last || anchor.at - last.at > SAME_INCIDENT_MS) return false
   if (isRequest(anchor) || isRequest(last)) return isRequest(anchor) && isRequest(last)
   if (isStep(anchor, 'decided', 'stand back') && anchors.some(isLoss)) return true
   return (loserOf(anchor) ?? anchor.member) === subject

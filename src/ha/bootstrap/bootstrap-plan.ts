@@ -10,7 +10,10 @@
 import { type ClusterView, isLocked, isSystemIdentifier } from '../../cluster/keys/view.ts'
 import type { BootstrapObstacle } from './earlier-data.ts'
 
-/** `claimed`: a member is creating the cluster. */
+/**
+ * `absent`: the DCS has no `initialize` key. `claimed`: the key is empty, because a member is creating the cluster. `leaderless`: the cluster exists,
+ * and the lock is free. `led`: a member holds the lock.
+ */
 export type ClusterStage = 'absent' | 'claimed' | 'leaderless' | 'led'
 
 export function stageOf(view: ClusterView): ClusterStage {
@@ -38,11 +41,13 @@ export function chooseSource(stage: ClusterStage, available: Readonly<Record<Dat
   return SOURCES[stage].find((source) => available[source]) ?? null
 }
 
+/** What a member that is creating a cluster knows about a rival, which is another cluster of the same name. */
 export interface RivalFacts {
   readonly view: ClusterView
   readonly holdsLock: boolean
   /** The system identifier of the new data; `null` until they are ready. */
   readonly system: string | null
+  /** Whether another member may have the data of an earlier cluster. */
   readonly earlierData: BootstrapObstacle | null
 }
 
@@ -61,6 +66,7 @@ export interface AttemptFacts {
   readonly setup: 'due' | 'done' | 'failed'
 }
 
+/** The next step of an attempt to create a cluster. */
 export type AttemptStep = 'give up' | 'await recovery' | 'set up' | 'publish'
 
 const STEPS: Readonly<Record<AttemptFacts['setup'], Readonly<Record<AttemptFacts['server'], AttemptStep>>>> = {

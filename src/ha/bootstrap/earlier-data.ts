@@ -35,7 +35,7 @@ export function bootstrapObstacle({ name, members, listed, ownProblems }: Earlie
     return { kind: 'data', member: null, text: 'a member has the Raft log of an earlier group, and may have its data' }
   const unreadable = others.find(
     (member) =>
-      listed.some((entry) => isMeant(member, entry)) &&
+      listed.some((entry) => matchesEntry(member, entry)) &&
       member.data.problems.some(({ code }) => code === 'data_unusable'),
   )
   if (unreadable)
@@ -46,14 +46,14 @@ export function bootstrapObstacle({ name, members, listed, ownProblems }: Earlie
       member: null,
       text: 'a member has data that were set aside for a copy. Stop its agent, and move them back',
     }
-  const absent = listed.filter((entry) => entry !== name && !members.some((member) => isMeant(member, entry)))
+  const absent = listed.filter((entry) => entry !== name && !members.some((member) => matchesEntry(member, entry)))
   if (absent.length === 0) return null
   const [is, its] = absent.length === 1 ? ['is', 'its agent'] : ['are', 'their agents']
   const text = `${namesText(absent)} ${is} absent and may hold the data of an earlier cluster. Waiting for ${its} to start`
   return { kind: 'absent', member: null, text, reason: 'members_absent' }
 }
 
-function isMeant({ name, data }: Member, entry: string): boolean {
+function matchesEntry({ name, data }: Member, entry: string): boolean {
   const address = data.apiUrl?.split('/')[2]
   return name === entry || (address !== undefined && splitHostPort(address, null).host === entry)
 }

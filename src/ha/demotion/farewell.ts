@@ -24,22 +24,22 @@ import { endOutage, openPromises } from '../lease/failsafe.ts'
 import { did, type Ha } from '../world.ts'
 import { past } from './handover.ts'
 
-type Leaver = Pick<Ha, 'name' | 'memory' | 'clock' | 'peers' | 'journal' | 'log'>
+type FarewellScope = Pick<Ha, 'name' | 'memory' | 'clock' | 'peers' | 'journal' | 'log'>
 
 /** How long a member may take to show the shutdown checkpoint, and then to answer the farewell. */
 const ANSWER_MS = 3000
-const LOOK_AGAIN_MS = 50
+const POLL_MS = 50
 
-/** @param checkpoint the shutdown checkpoint of this member's server */
-export async function sayFarewell(ha: Leaver, checkpoint: Lsn, signal: AbortSignal): Promise<void> {
+/** Releases the members from their failsafe promises, provided that all of them have received this server's shutdown `checkpoint`. */
+export async function sayFarewell(ha: FarewellScope, checkpoint: Lsn, signal: AbortSignal): Promise<void> {
   const { name, clock, peers, log } = ha
   const promises = openPromises(ha)
   if (promises === null) return
   const { members, outage } = promises
   // A released member asks this agent at once, and must not hear that failsafe mode is still active here.
   endOutage(ha)
-  const hasAll = await Promise.all(members.map((member) => receives(ha, member, checkpoint, signal)))
-  const lacking = members.filter((_, i) => !hasAll[i]).map((member) => member.name)
+  const hasCheckpoint = await Promise.all(members.map((member) => awaitCheckpointOn(ha, member, checkpoint, signal)))
+  const lacking = members.filter((_, i) => !hasCheckpoint[i]).map((member) => member.name)
   if (lacking.length > 0) {
     const because = `the shutdown checkpoint was not seen on ${lacking.join(', ')}`
     return log.warning(`The members may keep their failsafe consent for ttl, because ${because}`)
@@ -56,11 +56,16 @@ export async function sayFarewell(ha: Leaver, checkpoint: Lsn, signal: AbortSign
 }
 
 /** Polls, because the last WAL may still be on its way, also through a cascading standby. */
-async function receives(ha: Leaver, member: PeerAddress, checkpoint: Lsn, signal: AbortSignal): Promise<boolean> {
+async function awaitCheckpointOn(
+  ha: FarewellScope,
+  member: PeerAddress,
+  checkpoint: Lsn,
+  signal: AbortSignal,
+): Promise<boolean> {
   const { memory, clock, peers } = ha
   const view = memory.store.lockedView ?? EMPTY_VIEW
   const found = await withBudget(clock, ANSWER_MS, signal, (budget) =>
-    pollUntil(clock, { everyMs: LOOK_AGAIN_MS, limitMs: ANSWER_MS, signal: budget.signal }, async () => {
+    pollUntil(clock, { everyMs: POLL_MS, limitMs: ANSWER_MS, signal: budget.signal }, async () => {
       const [peer] = await peers.statuses([member], budget, 'quiet')
       return (
         peer?.kind === 'reachable' && peer.inRecovery && bytesShortOf(view, positionOf(peer), past(checkpoint)) <= 0

@@ -24,7 +24,10 @@ export interface Demotion {
   isReleased: boolean
 }
 
-/** The stopped server may go on archiving for long. The lock moves meanwhile only if a successor has all WAL. */
+/**
+ * Releases the lock as soon as the shutdown checkpoint is written, if a successor has received it. The postmaster may go on archiving for long after
+ * that, and the failover need not wait for it. Returns whether the lock is released.
+ */
 export async function releaseAtCheckpoint(c: Releaser, demotion: Demotion, end: ShutdownPositions): Promise<boolean> {
   if (!demotion.isReleased && (await successorHasCheckpoint(c, end.checkpoint))) await release(c, demotion, end)
   return demotion.isReleased
@@ -45,6 +48,9 @@ export async function releaseWithoutLoss(
   return demotion.isReleased ? null : 'the position of the shutdown checkpoint could not be written to the DCS'
 }
 
+/**
+ * Writes the last WAL position to the DCS if the plan asks for one, and gives up the lock. A lossless demotion keeps the lock if that write fails.
+ */
 export async function release(c: Releaser, demotion: Demotion, end: ShutdownPositions | null): Promise<void> {
   const { plan, signal } = demotion
   const lastLsn = end && plan.lastPosition ? end[plan.lastPosition] : null

@@ -45,19 +45,19 @@ import { enrolledTimeoutMs, peerTiming, REPLACEMENT_MS } from './timing.ts'
 const RETRY_MS = 1000
 const RETRY_MAX_MS = 8000
 /**
- * The pause while a failover would not help. It does not grow, because the loss of this host costs `ttl` until the return of a member is noticed.
- * These questions are fewer than the heartbeats that they replace.
+ * The pause between attempts to arm while a failover would not help, as when another member is down. It has no backoff, because until the primary
+ * notices that member's return and arms, a failover takes `ttl`. These attempts send fewer requests than the heartbeats would.
  */
-const HELD_BACK_MS = 500
+const FUTILE_RETRY_MS = 500
 /**
  * A heartbeat checks only the guard and the voters. The other conditions are checked at this interval and after each cycle, in which they
  * mostly change.
  */
-const REVIEW_MS = 1000
+const FULL_CHECK_MS = 1000
 /** The guard is timed again at this interval, because the time that it needs to suspend the server grows with the number of processes. */
 const TIME_GUARD_MS = 60_000
-/** A starved agent arms again when it could run for most of this time. */
-const CALM_MS = 5000
+/** An agent that was starved of CPU or memory arms again once it was starved for less than a quarter of this period. */
+const STARVATION_WINDOW_MS = 5000
 const STARVED = 'the agent is starved of CPU or memory, and has missed heartbeats; lower the load, or raise the limits'
 
 /**
@@ -67,12 +67,14 @@ const STARVED = 'the agent is starved of CPU or memory, and has missed heartbeat
 export class PrimarySide {
   readonly #c: PeerLeaseContext
   readonly #onLost: () => void
+  /** These end a sleep early: `#tick` that between heartbeats, `#unbound` that of a caller of `disarm`, and `#retry` that between attempts to arm. */
   readonly #tick: Wakeup
   readonly #unbound: Wakeup
   readonly #retry: Wakeup
+  /** The measured gaps in the heartbeats and the guard's speed, which decide whether a timeout below 1 s (a short timeout) is safe. */
   readonly #evidence = new Evidence()
   #guardTimedAt: Instant = LONG_AGO
-  #reviewedAt: Instant = LONG_AGO
+  #fullCheckAt: Instant = LONG_AGO
   /** The epoch is set from before the guard is bound until after it is unbound. */
   #epoch: Epoch | null = null
   #isGuardStarting = false
@@ -85,15 +87,16 @@ export class PrimarySide {
   /** The members that have answered an invitation to vote since this member began to arm. */
   readonly #invited = new Set<string>()
   /** The last epoch ended because too few voters were heard, as happens when this agent is starved. */
-  #wasUnheard = false
+  #hadTooFewAcks = false
   /** A cycle has ended since the last check whether a failover would help (prospect.ts). */
-  #isProspectCheckDue = false
+  #isUsefulnessCheckDue = false
   /** The last attempt to arm was given up because a failover would not help. */
-  #isHeldBack = false
-  #isCheckingProspect = false
+  #isFailoverFutile = false
+  #isCheckingUsefulness = false
   #awaited: string | null = null
   #isRunning = false
   #isEnding = false
+  /** The primary does not arm before this time, because its agent is about to be replaced. */
   #unarmedUntil: Instant = LONG_AGO
 
   /** @param onLost is called when the leader key may have been revoked */
@@ -105,6 +108,7 @@ export class PrimarySide {
     this.#retry = new Wakeup(context.clock)
   }
 
+  /** Whether the lease guard is bound to PostgreSQL, which means that it suspends the server if the peer lease expires. */
   get isBound(): boolean {
     return this.#epoch !== null
   }
@@ -120,15 +124,15 @@ export class PrimarySide {
   }
 
   /**
-   * The members for whose answer the suspended server waits, in words, although the DCS has confirmed the leader key (successor.ts); `null`: it waits
-   * for none.
+   * After an expiry PostgreSQL stays suspended, even if the DCS confirms the leader key, until the members that may have succeeded it have answered
+   * (successor.ts). This names those members; `null`: there are none.
    */
   get awaited(): string | null {
     return this.#awaited
   }
 
   get state(): FastFailoverState {
-    const reason = this.#obstacle()
+    const reason = this.#whyNotArm()
     return reason === null ? this.#state : { armed: false, reason }
   }
 
@@ -159,14 +163,14 @@ export class PrimarySide {
 
   /** Runs after each cycle, because settings, members or the version of the leader key may have changed. */
   notice(): void {
-    this.#isProspectCheckDue = true
-    if (this.#isHeldBack) this.#retry.wake()
-    if (this.#isRunning) this.#reconsider()
+    this.#isUsefulnessCheckDue = true
+    if (this.#isFailoverFutile) this.#retry.wake()
+    if (this.#isRunning) this.#checkNow()
     else this.begin()
   }
 
   begin(): void {
-    if (!this.#isRunning && this.#obstacle() === null) void this.#run()
+    if (!this.#isRunning && this.#whyNotArm() === null) void this.#run()
   }
 
   /** @returns whether the peer lease has ended, and the guard has let go of the server, by the deadline */
@@ -181,11 +185,11 @@ export class PrimarySide {
   /** Disarms for a while, so that the agent can be killed and started again without a failover. */
   expectReplacement(): void {
     this.#unarmedUntil = later(this.#c.clock.now(), REPLACEMENT_MS)
-    this.#reconsider()
+    this.#checkNow()
   }
 
-  #reconsider(): void {
-    this.#reviewedAt = LONG_AGO
+  #checkNow(): void {
+    this.#fullCheckAt = LONG_AGO
     this.#tick.wake()
   }
 
@@ -208,12 +212,13 @@ export class PrimarySide {
     return this.disarm('the agent is stopping', deadline)
   }
 
+  /** The main loop: arms an epoch, renews it until it has to end, disarms it, and starts over while arming is allowed. */
   async #run(): Promise<void> {
     const { clock, signal, log } = this.#c
     this.#isRunning = true
     this.#invited.clear()
     let pauseMs = RETRY_MS
-    while (!signal.aborted && (this.#epoch !== null || this.#obstacle() === null)) {
+    while (!signal.aborted && (this.#epoch !== null || this.#whyNotArm() === null)) {
       const begunAt = clock.now()
       try {
         if (!this.#epoch) await this.#armAndRenew()
@@ -223,9 +228,9 @@ export class PrimarySide {
       }
       // After a failed attempt to arm, or an epoch that ended within seconds, the next attempt waits, and each time longer.
       const hasLasted = elapsedMs(begunAt, clock.now()) > 2 * RETRY_MS
-      if (this.#isHeldBack) await this.#retry.sleep(this.#isProspectCheckDue ? 1 : HELD_BACK_MS)
+      if (this.#isFailoverFutile) await this.#retry.sleep(this.#isUsefulnessCheckDue ? 1 : FUTILE_RETRY_MS)
       else await this.#retry.sleep(hasLasted ? 1 : pauseMs)
-      pauseMs = hasLasted || this.#isHeldBack ? RETRY_MS : Math.min(2 * pauseMs, RETRY_MAX_MS)
+      pauseMs = hasLasted || this.#isFailoverFutile ? RETRY_MS : Math.min(2 * pauseMs, RETRY_MAX_MS)
     }
     this.#isRunning = false
   }
@@ -234,14 +239,14 @@ export class PrimarySide {
     const { signal, memory } = this.#c
     if (memory.settings.peerLeaseMs === null) return
     this.#endsBecause = null
-    this.#isHeldBack = false
+    this.#isFailoverFutile = false
     const epoch = await this.#arm(enrolledTimeoutMs(memory.settings.peerLeaseMs))
     if (typeof epoch === 'string') return this.#publish({ armed: false, reason: epoch })
     // The guard's start took a moment, in which the cycle may have asked for a disarm.
     while (!signal.aborted && this.#endsBecause === null) {
       const wantedMs: number | null = memory.settings.peerLeaseMs
       if (wantedMs !== null && enrolledTimeoutMs(wantedMs) === epoch.enrolledMs) await this.#renew(epoch, wantedMs)
-      else this.#endsBecause = this.#obstacle() ?? 'fast_failover_timeout has changed'
+      else this.#endsBecause = this.#whyNotArm() ?? 'fast_failover_timeout has changed'
     }
   }
 
@@ -252,8 +257,8 @@ export class PrimarySide {
    */
   #isStillStarved(): boolean {
     const { clock, memory } = this.#c
-    if (memory.settings.agentGraceMs === 0 || !this.#wasUnheard) return false
-    return (clock.starvedMs?.(later(clock.now(), -CALM_MS)) ?? 0) >= CALM_MS / 4
+    if (memory.settings.agentGraceMs === 0 || !this.#hadTooFewAcks) return false
+    return (clock.starvedMs?.(later(clock.now(), -STARVATION_WINDOW_MS)) ?? 0) >= STARVATION_WINDOW_MS / 4
   }
 
   /** Sends heartbeats until the epoch has to end, or the setting changes. */
@@ -266,28 +271,28 @@ export class PrimarySide {
     // is handed on to another voter as soon as the primary begins to measure the silences.
     if (isShortTimeout(wantedMs)) void this.#c.handOnRaft?.()
     let [invitedAt, sentAt, stalledAt] = [begunAt, begunAt, LONG_AGO]
-    this.#reviewedAt = LONG_AGO
+    this.#fullCheckAt = LONG_AGO
     while (!signal.aborted && memory.settings.peerLeaseMs === wantedMs) {
       const now = clock.now()
-      const isReviewed = elapsedMs(this.#reviewedAt, now) >= REVIEW_MS
+      const isFullCheck = elapsedMs(this.#fullCheckAt, now) >= FULL_CHECK_MS
       // After a stall of this agent the voters get one round trip to answer, so that the primary can fall back to the default timeout without a
       // disarm. They get longer while the guard renews the lease, because a new epoch would begin without its sessions.
       const { hasEchoes, timing } = epoch
       if ((hasEchoes || isShortTimeout(epoch.timeoutMs)) && elapsedMs(sentAt, now) >= 2 * intervalMs) stalledAt = now
-      const isExcused = elapsedMs(stalledAt, now) < (hasEchoes ? timing.silenceMs : timing.roundTripMs)
+      const isSilenceExcused = elapsedMs(stalledAt, now) < (hasEchoes ? timing.silenceMs : timing.roundTripMs)
       this.#endsBecause ??=
-        (isReviewed ? this.#obstacle() : null) ?? this.#whyEpochMustEnd(epoch, isReviewed, isExcused)
+        (isFullCheck ? this.#whyNotArm() : null) ?? this.#whyEpochMustEnd(epoch, isFullCheck, isSilenceExcused)
       if (this.#endsBecause !== null) return
-      const doubt = this.#whyNoShortTimeout(wantedMs, epoch, elapsedMs(begunAt, now))
-      const timeoutMs = doubt === null ? wantedMs : epoch.enrolledMs
+      const shortTimeoutObstacle = this.#whyNoShortTimeout(wantedMs, epoch, elapsedMs(begunAt, now))
+      const timeoutMs = shortTimeoutObstacle === null ? wantedMs : epoch.enrolledMs
       const isChange = timeoutMs !== epoch.namedMs
       epoch.sendHeartbeat(timeoutMs)
       sentAt = now
-      if (isReviewed) this.#reviewedAt = now
-      if (isReviewed || isChange) this.#publish(armedState(epoch.terms, doubt, epoch.echoFailure))
+      if (isFullCheck) this.#fullCheckAt = now
+      if (isFullCheck || isChange) this.#publish(armedState(epoch.terms, shortTimeoutObstacle, epoch.echoFailure))
       epoch.tendEchoes(this.#others())
       epoch.noteMembers(this.#others())
-      if (this.#isProspectCheckDue && !this.#isCheckingProspect)
+      if (this.#isUsefulnessCheckDue && !this.#isCheckingUsefulness)
         this.#endIfFailoverCannotHelp(epoch).catch((error: unknown) => log.error('Unexpected exception', error))
       if (elapsedMs(invitedAt, now) >= 2 * RETRY_MS) {
         invitedAt = now
@@ -308,17 +313,17 @@ export class PrimarySide {
       whyFailoverCannotHelp(
         c,
         epoch.voters,
-        await askReplicas(c, this.#firstCandidates(this.#others()), peerTiming(epoch.enrolledMs).silenceMs),
+        await askReplicas(c, this.#candidatesToEnroll(this.#others()), peerTiming(epoch.enrolledMs).silenceMs),
       )
-    this.#isProspectCheckDue = false
-    this.#isCheckingProspect = true
+    this.#isUsefulnessCheckDue = false
+    this.#isCheckingUsefulness = true
     try {
       if ((await ask()) === null) return
       await c.clock.sleep(RETRY_MS, c.signal)
       const because = this.#epoch === epoch ? await ask() : null
       if (this.#epoch === epoch) this.#endsBecause ??= because
     } finally {
-      this.#isCheckingProspect = false
+      this.#isCheckingUsefulness = false
     }
   }
 
@@ -334,8 +339,8 @@ export class PrimarySide {
   async #arm(timeoutMs: number): Promise<Epoch | string> {
     const c = this.#c
     const others = this.#others()
-    const candidates = this.#firstCandidates(others)
-    this.#isProspectCheckDue = false
+    const candidates = this.#candidatesToEnroll(others)
+    this.#isUsefulnessCheckDue = false
     const [{ voters: enrolled, refusals }, heard] = await Promise.all([
       this.#enroll(candidates, timeoutMs),
       askReplicas(c, candidates, peerTiming(timeoutMs).roundTripMs),
@@ -346,7 +351,7 @@ export class PrimarySide {
     if (!others.some((member) => mayBePromoted(member) && voters.some(({ name }) => name === member.name)))
       return `no replica that may be promoted is a voter (${refusals.join('; ')})`
     const futile = whyFailoverCannotHelp(c, enrolled, heard)
-    this.#isHeldBack = futile !== null
+    this.#isFailoverFutile = futile !== null
     if (futile !== null) {
       void this.#invite(
         this.#candidates().filter((one) => !candidates.some(({ name }) => name === one.name)),
@@ -358,11 +363,11 @@ export class PrimarySide {
     // disarm, which may need a rewrite, is possible.
     const lock = await inStore(c, (budget) => c.lock.rewriteLock(c.lock.ownLockVersion(), budget))
     if (lock.kind !== 'done') return `the leader key cannot be rewritten: ${lock.reason}`
-    const obstacle = this.#endsBecause ?? this.#obstacle()
+    const obstacle = this.#endsBecause ?? this.#whyNotArm()
     if (obstacle !== null) return obstacle
     const terms = { voters, nonVoters: nonVotersAmong(others, voters), timeoutMs }
     const epoch = new Epoch(c, terms, lock.value, this.#evidence.noteSilence)
-    this.#wasUnheard = false
+    this.#hadTooFewAcks = false
     this.#epoch = epoch
     this.#isGuardStarting = true
     const failure = await epoch.bind(c.memory.settings.ttlMs).finally(() => {
@@ -377,7 +382,7 @@ export class PrimarySide {
    * The members to enroll in a new epoch. A former leader is left out until it has answered an invitation to vote. From then on it must be included,
    * because a member that answers an invitation ends the running epoch in order to join the next one.
    */
-  #firstCandidates(others: readonly Member[]): readonly Candidate[] {
+  #candidatesToEnroll(others: readonly Member[]): readonly Candidate[] {
     return withoutFormerLeader(
       this.#candidates(),
       others.filter(({ name }) => !this.#invited.has(name)),
@@ -403,16 +408,16 @@ export class PrimarySide {
    * Why the epoch has to end; `null`: it goes on. A silent network looks like lost voters. So does a pause of this agent that outlasts the peer
    * lease, or half of a timeout of 1 s or more.
    */
-  #whyEpochMustEnd(epoch: Epoch, isReviewed: boolean, isExcused: boolean): string | null {
+  #whyEpochMustEnd(epoch: Epoch, isFullCheck: boolean, isSilenceExcused: boolean): string | null {
     const { guard } = this.#c
     // This is only a quick check of the guard. Each cycle makes the full one, in `lapse`.
     if (!guard.isWatching(true)) return 'the lease guard or PostgreSQL has exited'
     const hearsAll = epoch.silentFor(epoch.timing.silenceMs).length === 0
     // While all voters answer, the lease can expire only if the host was suspended, so the expiry is then checked only at intervals.
-    const hasExpired = (isReviewed || !hearsAll) && guard.hasExpired()
-    if ((hearsAll || isExcused) && !hasExpired) return null
+    const hasExpired = (isFullCheck || !hearsAll) && guard.hasExpired()
+    if ((hearsAll || isSilenceExcused) && !hasExpired) return null
     const isUnheard = epoch.isUnheard || hasExpired
-    this.#wasUnheard = isUnheard
+    this.#hadTooFewAcks = isUnheard
     const silent = epoch.silentFor(isUnheard || epoch.hearsNoReplica ? epoch.timing.silenceMs : epoch.timeoutMs)
     if (silent.length > 0) this.#lostVoters = { names: silent, at: this.#c.clock.now() }
     if (silent.length === 0 || silent.length === epoch.voters.length)
@@ -420,6 +425,7 @@ export class PrimarySide {
     return `${silent.join(', ')} did not acknowledge the heartbeats`
   }
 
+  /** Asks the members that are not voters whether they can vote. The voters of an epoch are fixed, so an answer ends this epoch. */
   async #inviteOthers(epoch: Epoch): Promise<void> {
     const missing = this.#candidates()
       .filter(({ name }) => !epoch.voters.some((voter) => voter.name === name))
@@ -435,6 +441,7 @@ export class PrimarySide {
     return joined
   }
 
+  /** Disarms the epoch and releases the server from the guard. If the leader key is lost or a successor may exist, it kills the server instead. */
   async #unbind(epoch: Epoch): Promise<void> {
     const c = this.#c
     const because = this.#endsBecause ?? 'the agent is stopping'
@@ -484,7 +491,7 @@ export class PrimarySide {
     return candidatesOf(this.#others(), this.#c.raftGroup?.() ?? null)
   }
 
-  #obstacle(): string | null {
+  #whyNotArm(): string | null {
     if (this.#isEnding) return 'the agent is stopping'
     if (this.#c.clock.now() < this.#unarmedUntil) return 'the agent is about to be replaced'
     const { memory, postgres, actions, localObstacle } = this.#c

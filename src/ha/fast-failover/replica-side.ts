@@ -1,4 +1,7 @@
 /**
+ * The replica's half of fast failover. The primary renews a short peer lease by sending heartbeats to its voters, mostly the replicas. Its lease
+ * guard, a separate process, suspends PostgreSQL if that lease expires. The voters may then revoke (delete) the leader key without waiting for `ttl`.
+ *
  * A replica that misses heartbeats cannot tell a lost primary from a broken link. If it deleted the leader key on its own, a second primary could
  * start beside the first. So each acknowledged heartbeat is a promise to wait, and a revocation needs the consent of so many voters that the rest
  * cannot renew the peer lease. Each such lease is an epoch, and a voter recognizes it by the ticket that it gave the primary when it enrolled.
@@ -29,46 +32,47 @@ const PROBE_MS = 100
 /** How long to wait for another voter's notice of a revocation. The DCS watch may report the deleted leader key before that notice arrives. */
 const NOTICE_MS = 250
 const LEAVING_REPEAT_MS = 50
-/** A voter checks at this interval whether its last look at the guard's session has ended. */
-const LOOK_POLL_MS = 25
+/** While an echo of the primary's guard may still hold the lease, the voter checks at this interval whether that has been ruled out. */
+const ECHO_POLL_MS = 25
 /** The voter prepares for the leader race this long before its promise ends, if the other voters are near. */
-const AHEAD_MS = 150
+const PREPARE_RACE_MS = 150
 /** After this share of the timeout, two heartbeats in a row are missing. */
 const SILENT_SHARE = 0.45
 
 /** A replica's part: it votes, and revokes the leader key when too few voters hear the primary to renew its lease. */
 export class ReplicaSide {
   readonly #c: PeerLeaseContext
-  readonly #notice: Wakeup
+  readonly #revokedNotice: Wakeup
   #vote: Vote | null = null
-  /** The ticket of the epoch whose heartbeats this voter watches. `#revoked` has the ticket of the last epoch that was revoked. */
-  #watched: string | null = null
-  #revoked: string | null = null
+  /** The ticket of the epoch whose heartbeats this voter watches. `#revokedTicket` has the ticket of the last epoch that was revoked. */
+  #watchedTicket: string | null = null
+  #revokedTicket: string | null = null
   #revocation: Revocation | null = null
   /** Probes whether the silent primary's PostgreSQL was really suspended. */
-  #check: FenceCheck | null = null
+  #lastFenceCheck: FenceCheck | null = null
   /** Watches the queries (echoes) by which the primary's lease guard can renew the lease while its agent is silent. */
   #echoWatch: EchoWatch | null = null
   #consentedAt: Instant = LONG_AGO
   /** When this voter last tried to revoke the leader key, in an unbroken series of attempts. It is set only with a DCS that cannot be restored. */
   #triedAt: Instant = LONG_AGO
-  #absentUntil: Instant = LONG_AGO
+  #noEnrollmentUntil: Instant = LONG_AGO
   /** The ticket of the last epoch whose primary has asked for its release. */
   #releaseAsked: string | null = null
 
   constructor(context: PeerLeaseContext) {
     this.#c = context
-    this.#notice = new Wakeup(context.clock)
+    this.#revokedNotice = new Wakeup(context.clock)
   }
 
+  /** The former leader, if its key was just revoked and no probe has found its PostgreSQL running. The election need not ask that member. */
   readonly revokedLeader = (): string | null =>
     this.#fenceCheck?.isUnfenced
       ? null
       : fencedLeader(this.#revocation, this.#c.memory.store.lockedView?.leader ?? null, this.#c.clock.now())
 
   /**
-   * The old primary, if its PostgreSQL has answered after its guard should have suspended it. That is forgotten after `ttl`, when the lock is free
-   * and the election probes that server itself. A winner makes no such probe, so it does not forget.
+   * The old primary, if its PostgreSQL has answered after its guard should have suspended it. This is forgotten `ttl` after that answer, because by
+   * then the lock is free and the election probes that server itself. A member that has won the lock makes no such probe, so it keeps the finding.
    */
   unfencedLeader(): UnfencedLeader | null {
     const { clock, memory } = this.#c
@@ -76,13 +80,15 @@ export class ReplicaSide {
     const vote = this.#vote
     if (!check?.isUnfenced || !vote || vote.state === 'released') return null
     // A primary that has rewritten the leader key has disarmed, and runs by right.
-    if (vote.ticket !== this.#revoked && vote.heartbeat?.lock !== memory.store.lockedView?.leader?.version) return null
+    if (vote.ticket !== this.#revokedTicket && vote.heartbeat?.lock !== memory.store.lockedView?.leader?.version)
+      return null
     const { primary, answeredAt } = check
     if (elapsedMs(answeredAt, clock.now()) >= memory.settings.ttlMs && !isLeader(this.#c)) return null
     const mayBeInGrace = memory.settings.agentGraceMs > 0 && vote.state === 'promised' && mayBeOutvoted(vote)
     return { primary, answeredAt, mayBeInGrace }
   }
 
+  /** Waits until the answer to the probe of the old primary is due, but at most for half a `loop_wait`. */
   async awaitFenceCheck(signal: AbortSignal): Promise<void> {
     const { clock } = this.#c
     const leftMs = elapsedMs(clock.now(), this.#fenceCheck?.answerDueAt ?? LONG_AGO)
@@ -91,9 +97,13 @@ export class ReplicaSide {
 
   /** The check that belongs to the present gap in the heartbeats. A new heartbeat outdates it. */
   get #fenceCheck(): FenceCheck | null {
-    return this.#check?.dueAt === this.#vote?.promisedUntil ? this.#check : null
+    return this.#lastFenceCheck?.dueAt === this.#vote?.promisedUntil ? this.#lastFenceCheck : null
   }
 
+  /**
+   * Answers the primary (`enroll`, `heartbeat`, `release`) or another voter (`consent`, `revoked`). A consent is refused while the primary's
+   * PostgreSQL may still run, or its guard may still renew the lease.
+   */
   receive(request: VoterRequest): PeerLeaseAnswer {
     const { clock, log } = this.#c
     const vote = request.kind === 'enroll' ? this.#enroll(request) : judgeRequest(this.#vote, request, clock.now())
@@ -106,17 +116,19 @@ export class ReplicaSide {
     if (request.kind === 'enroll') this.#echoWatch = null
     const isArmedNow = vote.heartbeat !== null && !this.#vote?.heartbeat
     this.#vote = vote
-    if (isArmedNow) this.#watch(vote.ticket).catch((error: unknown) => log.error('Unexpected exception', error))
+    if (isArmedNow)
+      this.#watchHeartbeats(vote.ticket).catch((error: unknown) => log.error('Unexpected exception', error))
     if (request.kind === 'consent') this.#consentedAt = clock.now()
     if (request.kind === 'release') this.#releaseAsked = vote.ticket
     if (request.kind === 'revoked') {
       saw(this.#c, 'leader key revoked', { leader: vote.leader })
-      this.#noteRevoked(vote)
+      this.#recordRevocation(vote)
     }
     const watchesEcho = request.kind === 'heartbeat' && this.#watchEchoes(vote, request)
     return { kind: 'granted', ticket: vote.ticket, ...(watchesEcho && { watchesEcho }) }
   }
 
+  /** Watches the guard's session that a heartbeat names, so that each echo prolongs this voter's promise. Returns whether it is watched. */
   #watchEchoes(vote: Vote, { echo, ticket }: Heartbeat): boolean {
     if (this.#echoWatch?.session.name !== echo?.name) {
       const current = (): Vote | null =>
@@ -143,8 +155,8 @@ export class ReplicaSide {
   /** Waits for the outcome of a running revocation of the leader key. A race that began without it would wait for the silent primary. */
   async awaitOutcome(): Promise<void> {
     const vote = this.#vote
-    if (vote && vote.ticket !== this.#revoked && this.#mayBeRevokedNow(vote))
-      await this.#notice.sleep(withDistance(NOTICE_MS, 'message', this.#c.peers))
+    if (vote && vote.ticket !== this.#revokedTicket && this.#mayBeRevokedNow(vote))
+      await this.#revokedNotice.sleep(withDistance(NOTICE_MS, 'message', this.#c.peers))
   }
 
   #mayBeRevokedNow(vote: Vote): boolean {
@@ -164,7 +176,7 @@ export class ReplicaSide {
    */
   async leave(): Promise<void> {
     const { clock, signal, memory, send, log } = this.#c
-    this.#absentUntil = later(clock.now(), REPLACEMENT_MS)
+    this.#noEnrollmentUntil = later(clock.now(), REPLACEMENT_MS)
     const vote = this.#vote && judgeRequest(this.#vote, { kind: 'release', ticket: this.#vote.ticket }, clock.now())
     if (vote === null || typeof vote === 'string') return
     this.#vote = vote
@@ -187,7 +199,7 @@ export class ReplicaSide {
   #enroll({ leader, timeout_ms: timeoutMs }: Extract<VoterRequest, { kind: 'enroll' }>): Vote | string {
     const { memory, clock, newTicket, name } = this.#c
     if (memory.settings.peerLeaseMs === null) return 'fast_failover is off'
-    if (clock.now() < this.#absentUntil) return 'its agent is about to stop'
+    if (clock.now() < this.#noEnrollmentUntil) return 'its agent is about to stop'
     if (leader === name || leader !== memory.store.owner) return 'the sender is not the leader that this member follows'
     return newVote(newTicket(), leader, timeoutMs, clock.now())
   }
@@ -196,17 +208,18 @@ export class ReplicaSide {
    * Waits for the heartbeats of one epoch to end. As the end of its promise nears, the voter probes the primary and prepares the leader race. After
    * that end it tries to revoke the leader key.
    */
-  async #watch(ticket: string): Promise<void> {
+  async #watchHeartbeats(ticket: string): Promise<void> {
     const { clock, signal, memory } = this.#c
-    this.#watched = ticket
-    while (!signal.aborted && this.#watched === ticket && this.#revoked !== ticket) {
+    this.#watchedTicket = ticket
+    while (!signal.aborted && this.#watchedTicket === ticket && this.#revokedTicket !== ticket) {
       const vote = this.#vote
       if (vote?.ticket !== ticket || vote.state === 'released' || !vote.heartbeat) return
+      // `overdueMs`, `silentAtMs` and `nextMs` count from the end of the promise, so they are negative before it.
       const overdueMs = elapsedMs(vote.promisedUntil, clock.now())
-      if (this.#echoWatch?.mayHoldLease(vote)) this.#keepTrying(vote)
+      if (this.#echoWatch?.mayHoldLease(vote)) this.#extendRevokeWindow(vote)
       const silentAtMs = -vote.timeoutMs * (1 - SILENT_SHARE)
       if (overdueMs >= silentAtMs && !this.#fenceCheck) this.#beginCheck(vote)
-      const nextMs = overdueMs < silentAtMs ? silentAtMs : -this.#aheadMs(vote)
+      const nextMs = overdueMs < silentAtMs ? silentAtMs : -this.#prepareRaceMs(vote)
       if (overdueMs < nextMs) await clock.sleep(Math.ceil(nextMs - overdueMs), signal)
       else if (overdueMs < 0) {
         this.#prepareRace(vote, vote.heartbeat)
@@ -214,8 +227,9 @@ export class ReplicaSide {
         const probeMs = Math.min(-overdueMs, vote.timeoutMs / GUARD_SHARE)
         await clock.sleep(Math.ceil(-overdueMs - probeMs), signal)
         await this.#probe(Math.max(1, Math.ceil(elapsedMs(clock.now(), vote.promisedUntil))))
-      } else if (this.#leftToRevokeMs(vote) <= 0 || memory.settings.paused) await this.#standBy(vote, overdueMs)
-      else if (this.#echoWatch?.mayHoldLease(vote)) await clock.sleep(LOOK_POLL_MS, signal)
+      } else if (this.#leftToRevokeMs(vote) <= 0 || memory.settings.paused)
+        await this.#waitWithoutRevoking(vote, overdueMs)
+      else if (this.#echoWatch?.mayHoldLease(vote)) await clock.sleep(ECHO_POLL_MS, signal)
       else {
         if (!this.#fenceCheck?.hasProbed) await this.#probe(PROBE_MS)
         await this.#tryToRevoke(vote, vote.heartbeat)
@@ -229,7 +243,7 @@ export class ReplicaSide {
    * Waits while this voter may not revoke the key itself. Echoes may keep the primary running, and another voter will need this one's consent when
    * they end. So the probes go on, or an old answer of the primary would prevent that consent.
    */
-  #standBy({ enrolledMs }: Vote, overdueMs: number): Promise<void> {
+  #waitWithoutRevoking({ enrolledMs }: Vote, overdueMs: number): Promise<void> {
     const { clock, signal, memory } = this.#c
     const { agentGraceMs } = memory.settings
     const mayBeAsked = agentGraceMs > 0 && overdueMs < echoesEndMs(enrolledMs, agentGraceMs) + REVOKE_WITHIN_MS
@@ -239,8 +253,8 @@ export class ReplicaSide {
   #beginCheck({ leader, promisedUntil }: Vote): void {
     const { lockedView } = this.#c.memory.store
     const primary = lockedView && memberNamed(lockedView, leader)
-    this.#check = primary && new FenceCheck(this.#c, primary, promisedUntil)
-    void this.#check?.measure()
+    this.#lastFenceCheck = primary && new FenceCheck(this.#c, primary, promisedUntil)
+    void this.#lastFenceCheck?.measure()
   }
 
   #probe(forMs: number): Promise<void> {
@@ -253,17 +267,18 @@ export class ReplicaSide {
     const others = voters
       .filter((voter) => voter.ticket !== vote.ticket && !isWitness(voter))
       .map(({ name, url }) => ({ name, apiUrl: url }))
-    void withBudget(clock, this.#aheadMs(vote), signal, (budget) => peers.statuses(others, budget))
+    void withBudget(clock, this.#prepareRaceMs(vote), signal, (budget) => peers.statuses(others, budget))
   }
 
   /**
-   * How long before the end of the promise the race is prepared. `#watch` sleeps from then until that end, so the limit keeps it from missing a gap
-   * in the heartbeats that begins meanwhile.
+   * How long before the end of the promise the race is prepared. `#watchHeartbeats` sleeps from then until that end, so the limit keeps it from
+   * missing a gap in the heartbeats that begins meanwhile.
    */
-  #aheadMs({ timeoutMs }: Vote): number {
-    return Math.min(withDistance(AHEAD_MS, 'request', this.#c.peers), timeoutMs * SILENT_SHARE)
+  #prepareRaceMs({ timeoutMs }: Vote): number {
+    return Math.min(withDistance(PREPARE_RACE_MS, 'request', this.#c.peers), timeoutMs * SILENT_SHARE)
   }
 
+  /** How much longer this voter may delete the leader key. */
   #leftToRevokeMs({ revocableFrom }: Vote): number {
     return REVOKE_WITHIN_MS - elapsedMs(Math.max(revocableFrom, this.#triedAt) as Instant, this.#c.clock.now())
   }
@@ -273,7 +288,7 @@ export class ReplicaSide {
    * DCS that cannot be restored, which never shows an old version of the key again. A voter whose time has already run out, as after a stall, gets
    * no extension.
    */
-  #keepTrying(vote: Vote): void {
+  #extendRevokeWindow(vote: Vote): void {
     const { clock, memory, isDcsRestorable } = this.#c
     const mayKeyLive = elapsedMs(vote.promisedUntil, clock.now()) < memory.settings.ttlMs
     if (!isDcsRestorable && mayKeyLive && this.#leftToRevokeMs(vote) > 0) this.#triedAt = clock.now()
@@ -282,7 +297,7 @@ export class ReplicaSide {
   async #tryToRevoke(vote: Vote, heartbeat: Heartbeat): Promise<void> {
     if (this.#fenceCheck?.showsLife)
       return this.#c.log.info(`Fast failover: no heartbeat from ${vote.leader}, but its PostgreSQL answers`)
-    this.#keepTrying(vote)
+    this.#extendRevokeWindow(vote)
     const needed = (heartbeat.consents ?? heartbeat.voters.length) - 1
     const others = await this.#askOthers(vote, heartbeat, 'consent', needed)
     if (others.length < needed) return
@@ -295,11 +310,11 @@ export class ReplicaSide {
     const c = this.#c
     const { leader, ticket, timeoutMs, promisedUntil } = vote
     const leftMs = this.#leftToRevokeMs(vote)
-    if (leftMs <= 0 || this.#revoked === ticket) return
+    if (leftMs <= 0 || this.#revokedTicket === ticket) return
     const outcome = await withBudget(c.clock, leftMs, c.signal, (budget) =>
       c.lock.revokeLock(leader, heartbeat.lock, budget),
     )
-    if (outcome.kind === 'refused' && this.#watched === ticket) this.#watched = null
+    if (outcome.kind === 'refused' && this.#watchedTicket === ticket) this.#watchedTicket = null
     if (outcome.kind !== 'done') {
       c.log.info(`Fast failover: this member did not revoke the leader key of ${leader}: ${outcome.reason}`)
       return
@@ -310,18 +325,18 @@ export class ReplicaSide {
       `Fast failover: revoked the leader key of ${leader} after ${silentMs} ms without a heartbeat, with the consent of ${voters.join(', ')}`,
     )
     did(c, 'revoke leader key', { leader, voters, silentMs })
-    this.#noteRevoked(vote)
+    this.#recordRevocation(vote)
     await this.#askOthers(vote, heartbeat, 'revoked', heartbeat.voters.length - 1)
   }
 
-  #noteRevoked(vote: Vote): void {
+  #recordRevocation(vote: Vote): void {
     const { ticket } = vote
     const { memory, clock, wake } = this.#c
     // A stalled agent may hear of a revocation so late that the old leader could have the lock again, so late news is ignored.
-    if (this.#revoked === ticket || this.#leftToRevokeMs(vote) < 0) return
-    this.#revoked = ticket
+    if (this.#revokedTicket === ticket || this.#leftToRevokeMs(vote) < 0) return
+    this.#revokedTicket = ticket
     this.#revocation = revocationOf(vote, memory.store.lockedView?.leader ?? null, clock.now())
-    this.#notice.wake()
+    this.#revokedNotice.wake()
     wake()
   }
 

@@ -1,7 +1,8 @@
 /**
- * After a revocation the election need not wait for the old primary's answer. But that member may win the lock again, and an old revocation must
- * not then pass for proof that it is fenced. So a revocation counts only briefly, and only for the versions of the leader key that were known when
- * it happened.
+ * In a fast failover, the voters (the standbys that grant the primary its short peer lease) stop renewing that lease for a silent primary, and end
+ * its leader lock early. After this revocation the old primary is fenced, so the election need not wait for its answer. But that member may win the
+ * lock again, and an old revocation must not then pass for proof that it is fenced. So a revocation counts only briefly, and only for the versions of
+ * the leader key that were known when it happened.
  */
 import type { Version } from '../../cluster/keys/stored.ts'
 import type { LeaderKey } from '../../cluster/keys/view.ts'

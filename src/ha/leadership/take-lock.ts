@@ -35,36 +35,41 @@ import {
 } from './rules/race-rules.ts'
 import { decide, type Verdict } from './rules/rule.ts'
 
-/** Whether this member should try to take the free lock. */
+/**
+ * Whether this member should try to take the free lock. `OWN_RULES` judge it first without asking any other member. If they do not decide, it asks
+ * the others, and `elect` compares them (the race). An order is a manual failover, or any request in a pause, that names this member. It skips the
+ * comparison of WAL, and `noteWin` records whether the lock would be won that way or by the usual rules (`votes`).
+ */
 export async function judgeCandidacy(c: ElectionSources & Pick<Cycle, 'dcs' | 'alarm' | 'problems'>): Promise<boolean> {
   const own = await gatherOwnFacts(c)
   noteRequest(c.memory, own.request?.version ?? null)
-  const raced = otherAddresses(own)
-  const early = decide(OWN_RULES, own)
-  await carryOut(c, early)
-  if (early.verdict === 'lead' && own.server.kind !== 'primary') {
+  const rivals = otherAddresses(own)
+  const ownVerdict = decide(OWN_RULES, own)
+  await recordVerdict(c, ownVerdict)
+  // The own rules let a server that is not a primary lead only by an order in a pause.
+  if (ownVerdict.verdict === 'lead' && own.server.kind !== 'primary') {
     const verdict = await judgeOrderInPause(c, own)
-    await carryOut(c, verdict)
-    noteWin(c.memory, 'order', raced)
+    await recordVerdict(c, verdict)
+    noteWin(c.memory, 'order', rivals)
     return verdict.verdict !== 'stand-back'
   }
-  if (early.verdict !== 'undecided') {
+  if (ownVerdict.verdict !== 'undecided') {
     // Even a standby that does not enter the race goes on following a primary that still takes writes, and its vote needs a proven position.
     // In a pause, the candidate of a manual failover needs to know whether this standby sees that primary.
     if (own.server.kind === 'standby') await Promise.all([unattendedServer(c), ownPosition(c)])
-    noteWin(c.memory, 'votes', raced)
-    return early.verdict === 'lead'
+    noteWin(c.memory, 'votes', rivals)
+    return ownVerdict.verdict === 'lead'
   }
   const facts = await gatherRaceFacts(c, own)
   const verdict = elect(facts)
   // A leader whose key fast failover has revoked was not asked, so it does not count as having ended. The end of its peer lease is no proof either,
   // because its machine may have been frozen, together with the lease guard.
   const heard = facts.answers.filter(({ name }) => name !== facts.revokedLeader)
-  noteWin(c.memory, contestOf(own) === 'ordered-to-me' ? 'order' : 'votes', raced)
+  noteWin(c.memory, contestOf(own) === 'ordered-to-me' ? 'order' : 'votes', rivals)
   if (hasOldPrimaryEnded(own.view, heard)) noteOldPrimaryEnded(c.memory)
   noteCatchUp(c.memory, verdict.catchUpFrom)
   reportOutdatedDcs(c, verdict.objection)
-  await carryOut(c, verdict)
+  await recordVerdict(c, verdict)
   return verdict.verdict !== 'stand-back'
 }
 
@@ -73,9 +78,10 @@ export async function judgeCandidacy(c: ElectionSources & Pick<Cycle, 'dcs' | 'a
  * server has itself shown that it takes no writes. They are asked after the first probe, so that their own probes have had time too.
  */
 async function judgeOrderInPause(c: ElectionSources, own: OwnFacts): Promise<Verdict> {
-  const unasked = { ...own, unattended: await unattendedServer(c), position: null, answers: [] }
-  const verdict = decide<SuspensionFacts>([unknownToSuspendedPrimary], unasked)
-  const hasEnded = unasked.unattended?.role === 'not-running' || unasked.unattended?.role === 'standby'
+  const factsWithoutAnswers = { ...own, unattended: await unattendedServer(c), position: null, answers: [] }
+  const verdict = decide<SuspensionFacts>([unknownToSuspendedPrimary], factsWithoutAnswers)
+  const hasEnded =
+    factsWithoutAnswers.unattended?.role === 'not-running' || factsWithoutAnswers.unattended?.role === 'standby'
   return hasEnded && !verdict.objection ? verdict : decide(OLD_PRIMARY_RULES, await gatherRaceFacts(c, own))
 }
 
@@ -109,7 +115,8 @@ function reportOutdatedDcs(c: Pick<Cycle, 'problems' | 'log'>, objection: Verdic
   if (c.problems.report('dcs_outdated', text)) c.log.error(`Not taking the lock: ${text}`)
 }
 
-async function carryOut(
+/** Logs and journals a verdict, schedules the next cycle if it waits, and clears the `failover` key if it withdraws the request. */
+async function recordVerdict(
   c: Pick<Cycle, 'view' | 'memory' | 'clock' | 'signal' | 'alarm' | 'dcs' | 'journal' | 'log'>,
   verdict: Verdict,
 ): Promise<void> {

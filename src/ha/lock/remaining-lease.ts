@@ -22,7 +22,7 @@ const STARVED_MS = 1000
 /** The last attempt of a starved agent takes this share of the time until the fence fires, and leaves the rest to the shutdown. */
 const LAST_ATTEMPT = { share: 0.25, maxMs: 2000 }
 
-type Renewer = StoreReader & Pick<Cycle, 'signal' | 'fence' | 'log'>
+type RenewalScope = StoreReader & Pick<Cycle, 'signal' | 'fence' | 'log'>
 
 /**
  * How much longer a primary may wait for the DCS before it begins to shut down.
@@ -46,7 +46,7 @@ function lastAttemptMs({ until }: OwnLease, firesAt: Instant | null, now: Instan
  * could wait for `retry_timeout` several times. A starved agent then gets one more short attempt.
  * @returns whether the lock was renewed
  */
-export async function renewWithinLease(c: Renewer): Promise<boolean> {
+export async function renewWithinLease(c: RenewalScope): Promise<boolean> {
   const { clock, memory, fence } = c
   if (await renewFor(c, timeToRetryMs(memory.lease, fence.firesAt ?? null, clock.now()))) return true
   // A refusal by the DCS has ended the lease, so no attempt follows it.
@@ -55,7 +55,7 @@ export async function renewWithinLease(c: Renewer): Promise<boolean> {
   return renewFor(c, lastAttemptMs(lease, fence.firesAt ?? null, clock.now(), starvedMs))
 }
 
-async function renewFor(c: Renewer, limitMs: number): Promise<boolean> {
+async function renewFor(c: RenewalScope, limitMs: number): Promise<boolean> {
   const { clock, log } = c
   if (limitMs === 0) return false
   log.warning(

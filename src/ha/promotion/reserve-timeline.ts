@@ -1,7 +1,7 @@
 /**
- * PostgreSQL knows only the timeline numbers in its own files. Suppose that member A is promoted to timeline N and is lost. Member B, which never
- * heard of that, would then begin a timeline N too. Neither PostgreSQL nor a comparison of numbers could tell the two apart later, and one member
- * would replay the other's WAL.
+ * Before each promotion, the new leader reserves an unused timeline ID in the DCS's `status` key. PostgreSQL knows only the IDs in its own files.
+ * Suppose that member A is promoted to timeline N and is lost. Member B, which never heard of that, would then begin a timeline N too. Neither
+ * PostgreSQL nor a comparison of IDs could tell the two apart later, and one member would replay the other's WAL.
  */
 import { clusterTimeline } from '../../cluster/keys/history.ts'
 import { withSlotRecords } from '../../cluster/keys/status.ts'
@@ -25,18 +25,20 @@ export async function reserveTimeline(
   const own = await sql.identifyTimeline(c.signal)
   if (own === null) return { obstacle: 'neither PostgreSQL nor its WAL files show which timeline it is on' }
   // The write to `status` below replaces the last primary's record of its unarchived WAL, so that record is taken over first.
-  await inheritBacklog(c, own)
+  await inheritArchiveBacklog(c, own)
+  // `lockedView` is the last DCS view that had a leader. It adds the members whose keys have expired since, such as the lost primary.
   const published = [...view.members, ...(memory.store.lockedView?.members ?? [])].map((member) => member.data.timeline)
+  // The agent remembers the highest timeline that it has seen in the DCS, in case the keys have since been reset or restored from a backup.
   const seenBefore = timeline(Math.max(own, memory.store.trust.timeline))
   const archived = c.archiveWatch?.newestTimeline()
-  const used = highestCredible(own, [
+  const highestUsed = highestCredible(own, [
     clusterTimeline(view.history),
     view.status.timeline,
     seenBefore,
     archived,
     ...published,
   ])
-  const next = timeline(used + 1)
+  const next = timeline(highestUsed + 1)
   const status = {
     ...view.status,
     ...withSlotRecords(currentSlotRecords(c, null)),
@@ -52,10 +54,10 @@ export async function reserveTimeline(
 }
 
 /**
- * Takes over the record of the WAL that the last primary had not archived. In a switchover the former primary archives that WAL itself. A
- * record of another timeline is left over from an earlier leader.
+ * Passes the range of WAL that the last primary had not archived from the `status` key to this member's archive monitor. That is skipped in a
+ * switchover, where the former primary archives the WAL itself. It is also skipped for a range on another timeline, which an earlier leader has left.
  */
-async function inheritBacklog(
+async function inheritArchiveBacklog(
   c: ServerScope & Pick<Cycle, 'name' | 'view' | 'archiveWatch'>,
   own: Timeline,
 ): Promise<void> {

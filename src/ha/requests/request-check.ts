@@ -38,6 +38,7 @@ export async function switchoverObstacle(
   if (missing !== null) return `${action} is not possible: ${missing}`
   const others = possible.members.filter((member) => member.name !== name)
   const own = others.length < possible.members.length ? [await ownStatus(c)] : []
+  // A request that names no leader is a manual failover. It may also go to a standby that has not yet proven where its WAL ends.
   const isAble = (answer: PeerStatus): boolean =>
     inability(answer) === null || (request.leader === null && isUnproven(answer))
   const answers = own.some(isAble) ? own : [...own, ...(await askMembers(c, addressesOf(others)))]
@@ -58,6 +59,7 @@ async function ownStatus(c: ServerScope & Pick<Cycle, 'name' | 'fence' | 'identi
   const lsn = inRecovery
     ? (provenWalEnd(observation, memory.position.proof) ?? observedWalEnd(observation))
     : walEnd(observation.primaryLsn)
+  // A standby whose WAL end is not proven, or whose WAL may be incomplete, has no position with which it could enter an election.
   if (lsn === null || memory.wal.doubt !== null) return { kind: 'unreachable', name, unproven: true }
   return {
     kind: 'reachable',

@@ -1,3 +1,6 @@
+// In failsafe mode a primary that has lost the DCS goes on while every other member consents, which is a promise not to take over for `ttl`. This is
+// what both sides remember of that.
+
 import type { Instant } from '../../cluster/time.ts'
 import type { Lsn } from '../../cluster/wal/lsn.ts'
 import type { Farewell, PeerAddress } from '../../ports/peers.ts'
@@ -6,6 +9,7 @@ import type { Farewell, PeerAddress } from '../../ports/peers.ts'
 export interface Consent {
   /** When this agent started. It does not know which promises were given before then. */
   readonly agentStartedAt: Instant
+  /** When the promise was last given or, on the primary, when the last successful request for it was sent. */
   readonly at: Instant
   /** The primary that was given the promise; `null`: this member is that primary. */
   readonly leader: Sender | null
@@ -16,8 +20,9 @@ export interface Consent {
   readonly endedOutage: number | null
   /** On that primary, the members that it last asked, and when. They may still keep their promise after its outage has ended. */
   readonly asked: { readonly members: readonly PeerAddress[]; readonly at: Instant } | null
-  /** The farewell that last ended a promise of this member. */
+  /** The farewell that last ended a promise of this member. It is the message with which a primary releases the members when it shuts down. */
   readonly farewell: Farewell | null
+  /** The WAL positions that came with the last request or its answers, which stand in for the slot positions in the DCS. */
   readonly slots: Readonly<Record<string, Lsn>> | null
   /** The failsafe record as this member last wrote it, or tried to. The DCS may have it although no view has shown it yet. */
   readonly written: Readonly<Record<string, string>> | null

@@ -36,7 +36,10 @@ export function orderBySite<T extends SitedStandby>(policy: SitePolicy, standbys
   const allowed = standbys.filter(({ site }) => !isSiteExcluded(policy, site))
   const healthy = allowed.filter(({ isDoubtful }) => !isDoubtful)
   const first =
-    mode === 'balanced' ? inTurns(healthy, primarySite) : healthy.filter(({ site }) => isPreferred(policy, site))
+    mode === 'balanced'
+      ? roundRobinBySite(healthy, primarySite)
+      : healthy.filter(({ site }) => isPreferred(policy, site))
+  // The order is: healthy standbys in another zone, the healthy ones that the mode prefers, and then all other allowed ones.
   return [...new Set([...healthy.filter(({ site }) => isInOtherZone(policy, site)), ...first, ...allowed])]
 }
 
@@ -71,7 +74,7 @@ function isPreferred({ mode, primarySite }: SitePolicy, site: string | null): bo
  * Takes one standby of each site in turn, and the primary's site last. The sites are ordered by their best standby, so the standby of a site that
  * comes back after an outage displaces no synchronous standby.
  */
-function inTurns<T extends SitedStandby>(standbys: readonly T[], primarySite: string): readonly T[] {
+function roundRobinBySite<T extends SitedStandby>(standbys: readonly T[], primarySite: string): readonly T[] {
   const remote = new Set(standbys.map(({ site }) => site).filter((site) => site !== null && site !== primarySite))
   const queues = [...remote, primarySite].map((site) => standbys.filter((standby) => standby.site === site))
   return standbys.flatMap((_, turn) => queues.flatMap((queue) => queue.slice(turn, turn + 1)))

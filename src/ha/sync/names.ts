@@ -31,13 +31,13 @@ export const POLL_MS = 50
 const PROOF_POLL_MS = 11
 const BUSY_MS = 40
 
-type Writer = Pick<Cycle, 'signal' | 'configuration' | 'memory'>
+type ResetScope = Pick<Cycle, 'signal' | 'configuration' | 'memory'>
 
 /**
  * Sets `synchronous_standby_names` to the placeholder or clears it, without the planner. This is for servers to which no `sync` key applies: a new
  * or upgraded cluster, a standby, or a primary without that key. The planner forgets what it knew about the server.
  */
-export async function resetNames(c: Writer, commits: 'hold commits' | 'release commits'): Promise<void> {
+export async function resetNames(c: ResetScope, commits: 'hold commits' | 'release commits'): Promise<void> {
   noteSync(c.memory, { key: null, requested: null, ignoredSince: null, names: null })
   await c.configuration.setSynchronousStandbyNames(commits === 'hold commits' ? STRICT_PLACEHOLDER : null, c.signal)
 }
@@ -118,9 +118,9 @@ export async function awaitEnforcement(c: ServerScope & Pick<Cycle, 'clock'>, is
   const since = c.clock.now()
   await pollUntil(c.clock, polling, async () => {
     c.sql.forgetObservation()
-    const look = await observation(c)
-    const isBusy = !readsReloads(look) && elapsedMs(since, c.clock.now()) >= BUSY_MS
-    return isEnforcing(c, look) || (isBusy && !isRequired)
+    const sample = await observation(c)
+    const isBusy = !readsReloads(sample) && elapsedMs(since, c.clock.now()) >= BUSY_MS
+    return isEnforcing(c, sample) || (isBusy && !isRequired)
   })
   const seen = await observation(c)
   if (isEnforcing(c, seen)) return true

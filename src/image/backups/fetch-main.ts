@@ -1,3 +1,7 @@
+// The image's program that restores the first data of a clone or a standby cluster from another cluster's repository. It chooses the backup by
+// `--name`, by a recovery target (`--point`, `--lsn`), or by time (`--before`). The operands are the backup tool's command. `--clone` and the
+// `--own-*` options describe the repository to which the clone itself will write.
+
 import { parseArgs } from 'node:util'
 import { positionPoint, type RecoveryPoint } from '../../backup/core/recovery-point.ts'
 import { backupFor } from '../../backup/core/restorable.ts'
@@ -19,18 +23,18 @@ const TEXT = { type: 'string', default: '' } as const
  */
 async function fetchBackup(signal: AbortSignal): Promise<string | null> {
   const options = { tool: TEXT, scope: TEXT, major: TEXT, into: TEXT, before: TEXT, name: TEXT, timeline: TEXT }
-  const ofClone = { clone: TEXT, 'own-tool': TEXT, 'own-command': { type: 'string', multiple: true } } as const
+  const cloneOptions = { clone: TEXT, 'own-tool': TEXT, 'own-command': { type: 'string', multiple: true } } as const
   const { values, positionals: command } = parseArgs({
-    options: { ...options, ...ofClone, lsn: TEXT, point: TEXT },
+    options: { ...options, ...cloneOptions, lsn: TEXT, point: TEXT },
     allowPositionals: true,
   })
   const ownTool = parseBackupTool(values['own-tool'])
-  const own = ownTool && backupTool({ tool: ownTool, command: values['own-command'] ?? [] }, values.clone)
+  const cloneTool = ownTool && backupTool({ tool: ownTool, command: values['own-command'] ?? [] }, values.clone)
   const { scope, major, into, before, name } = values
   const tool = backupTool({ tool: parseBackupTool(values.tool) ?? 'pgbackrest', command }, scope)
-  const read = await tool.list(signal, major)
-  if (read.kind === 'unknown') return `the repository cannot be read: ${read.reason}`
-  const { database, backups, problem } = read.repository
+  const listing = await tool.list(signal, major)
+  if (listing.kind === 'unknown') return `the repository cannot be read: ${listing.reason}`
+  const { database, backups, problem } = listing.repository
   if (!database && problem === null)
     return `${tool.name} finds no backup of ${scope}. Check the place, the tool, and that the cluster had PostgreSQL ${major} (PGVERSION)`
   if (database && database.version !== major)
@@ -39,13 +43,13 @@ async function fetchBackup(signal: AbortSignal): Promise<string | null> {
   if (name !== '' && named.length === 0) return `the repository has no backup ${name}`
   const point: RecoveryPoint | null =
     values.point === '' ? positionPoint(values.lsn) : { kind: 'name', name: values.point }
-  const histories = point && (await tool.histories(read.repository, null, signal))
+  const histories = point && (await tool.histories(listing.repository, null, signal))
   if (typeof histories === 'string') return `the timelines of the archive cannot be read: ${histories}`
   const backup =
     point && histories
       ? backupAlong({ histories, backups: named, live: null }, point, values.timeline)
       : name === ''
-        ? backupFor(read.repository, before === '' ? null : Date.parse(before), scope)
+        ? backupFor(listing.repository, before === '' ? null : Date.parse(before), scope)
         : (named[0] ?? '')
   if (typeof backup === 'string') return backup
   return fillAtOnce(into, async (folder) => {
@@ -56,11 +60,12 @@ async function fetchBackup(signal: AbortSignal): Promise<string | null> {
     if (outcome.kind === 'failed') return outcome.reason
     // A clone gets the marker that keeps it from writing to another cluster's repository. In a standby cluster the agent writes that marker instead,
     // because this program also runs for members that join later, and they must not mark the cluster anew.
-    if (values.clone !== '') await beginCopy(folder, { source: tool, repository: read.repository, backup }, own, signal)
+    if (values.clone !== '')
+      await beginCopy(folder, { source: tool, repository: listing.repository, backup }, cloneTool, signal)
     if (before === '' || values.timeline !== '' || backup.timeline === null) return null
     // The timelines are checked after the restore, because pgBackRest reads its archive only if it has a data directory.
-    const words = tool.name === 'pgbackrest' ? [...command, `--pg1-path=${folder}`] : command
-    const restore = strictRestoreCommand(tool.name, words, scope)
+    const toolCommand = tool.name === 'pgbackrest' ? [...command, `--pg1-path=${folder}`] : command
+    const restore = strictRestoreCommand(tool.name, toolCommand, scope)
     return whyAmbiguous(backup.timeline, Date.parse(before), async (file) => {
       const fetched = await readArchived(restore, file, folder, signal)
       if (fetched.kind === 'failed') throw new Error(`${file} cannot be read: ${fetched.reason}`)

@@ -22,16 +22,20 @@ export function backupSettings(variables: Variables, container: Container, scope
   const full = readSchedule(variables)
   const takeOver = variables.text('BACKUP_TAKE_OVER')
   if (takeOver !== null && parseTakeOver(takeOver) === null) variables.refuse('BACKUP_TAKE_OVER', TAKE_OVER_FORM)
-  // The operator names here a former writer of the repository that it has seen end, which shortens this cluster's wait to take it over.
-  const ended = { path: `${container.places.run}/${ENDED_WRITER}`, text: variables.text('BACKUP_ENDED_WRITER') ?? '' }
+  // Only one cluster may write to a repository. With this variable the operator names a former writer that it knows has ended, so that this cluster
+  // takes the repository over sooner.
+  const endedWriterFile = {
+    path: `${container.places.run}/${ENDED_WRITER}`,
+    text: variables.text('BACKUP_ENDED_WRITER') ?? '',
+  }
   if (found === null) return null
   // The guard keeps a clone or a standby cluster from archiving into the repository of its source.
   const archive = guarded(found, scope, container.places)
   const { tool, command } = archive
   // As in Spilo, at least two backups are kept, and the same number is also the retention in days.
-  const least = Math.max(2, kept)
+  const retention = Math.max(2, kept)
   const fromStandby = tool === 'wal-g' && variables.flag('WALG_BACKUP_FROM_REPLICA') ? { from_standby: true } : {}
-  const walG = { tool, command: command.join(' '), keep_full: least, keep_days: least }
+  const walG = { tool, command: command.join(' '), keep_full: retention, keep_days: retention }
   const section = {
     full,
     ...(takeOver === null ? {} : { take_over: takeOver }),
@@ -48,20 +52,20 @@ export function backupSettings(variables: Variables, container: Container, scope
     path: `${container.places.run}/${name}.json`,
     text: JSON.stringify({ backup }),
   }))
-  return { ...archive, section, files: [...archive.files, ...files, ended] }
+  return { ...archive, section, files: [...archive.files, ...files, endedWriterFile] }
 }
 
 const WEEKDAYS = ['sunday', 'monday', 'tuesday', 'wednesday', 'thursday', 'friday', 'saturday', 'sunday']
 
 function readSchedule(variables: Variables): string {
   const text = variables.text('BACKUP_SCHEDULE') ?? '0 1 * * *'
-  if (parseSchedule(text)) return inWords(text.trim()) ?? text
+  if (parseSchedule(text)) return cronAsWords(text.trim()) ?? text
   variables.refuse('BACKUP_SCHEDULE', SCHEDULE_FORMS)
   return 'daily 01:00'
 }
 
 /** Translates a cron expression into a form such as `daily 01:00` if that means exactly the same, because older agents read no cron expressions. */
-function inWords(cron: string): string | null {
+function cronAsWords(cron: string): string | null {
   const hours = /^00? \*\/(\d+) \* \* \*$/.exec(cron)?.[1]
   if (hours !== undefined && 24 % Number(hours) === 0) return `every ${hours} hours`
   const [, minute = '', hour = '', day] = /^(\d+) (\d+) \* \* ([0-7*])$/.exec(cron) ?? []

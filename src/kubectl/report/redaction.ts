@@ -1,3 +1,7 @@
+// The redaction of the support bundle of `kubectl matriarch report`. The base class walks each document twice with the same methods: first to learn
+// the secrets, and then (`isWriting`) to mask them. The overrides here add Kubernetes' rules for a whole object, for any value, for a map, for one
+// entry of a map, and for a string (`leaf`). "Open" values are those that may stay readable.
+
 import type { Json, JsonObject } from '../../cluster/text/json.ts'
 import { mapAt, textAt } from '../../operator/core/fields.ts'
 import { Redaction } from '../../report/redaction.ts'

@@ -21,7 +21,7 @@ export interface ClusterEvent {
 }
 
 const STEP_REASONS = { replace: 'Update', restart: 'Restart', switchover: 'Switchover', scale: 'Scale' } as const
-const TROUBLED: readonly ClusterWord[] = ['CreateFailed', 'UpdateFailed', 'Invalid']
+const FAILURE_STATUSES: readonly ClusterWord[] = ['CreateFailed', 'UpdateFailed', 'Invalid']
 const MESSAGE_MAX = 1000
 /** The reasons that cause a Warning, by the type of their condition. */
 const WARNINGS = { [NODES_HEALTHY]: NODE_WARNINGS, ...CAPACITY_WARNINGS }
@@ -35,23 +35,23 @@ export function stepEvent(step: RolloutStep): ClusterEvent | null {
 /** Lists the Events that a change of the status deserves. */
 export function statusEvents(before: JsonObject, now: JsonObject, step: ClusterEvent | null): readonly ClusterEvent[] {
   const isNew = (key: string): boolean => textAt(before, key) !== textAt(now, key)
-  const word = textAt(now, 'PostgresClusterStatus') as ClusterWord
+  const clusterStatus = textAt(now, 'PostgresClusterStatus') as ClusterWord
   const [message, primary] = [textAt(now, 'reason'), textAt(now, 'currentPrimary')]
   const events: readonly (ClusterEvent | false)[] = [
     before['PostgresClusterStatus'] === undefined &&
-      word === 'Creating' && { type: 'Normal', reason: 'Create', message: 'the cluster is being created' },
+      clusterStatus === 'Creating' && { type: 'Normal', reason: 'Create', message: 'the cluster is being created' },
     isNew('currentPrimary') &&
       primary !== '' && { type: 'Normal', reason: 'Primary', message: `${primary} is the leader` },
     (isNew('reason') || isNew('PostgresClusterStatus')) &&
-      TROUBLED.includes(word) && { type: 'Warning', reason: word, message },
+      FAILURE_STATUSES.includes(clusterStatus) && { type: 'Warning', reason: clusterStatus, message },
     // The reason changes many times in one outage. So there is an Event only when the outage begins, and when `Reconciled` stops being true.
-    word === 'SyncFailed' &&
+    clusterStatus === 'SyncFailed' &&
       (isNew('PostgresClusterStatus') || (isReconciled(before) && !isReconciled(now))) && {
         type: 'Warning',
-        reason: word,
+        reason: clusterStatus,
         message,
       },
-    isNew('PostgresClusterStatus') && word === 'Running' && { type: 'Normal', reason: word, message },
+    isNew('PostgresClusterStatus') && clusterStatus === 'Running' && { type: 'Normal', reason: clusterStatus, message },
     ...healthNews(before, now).map(
       ({ status, reason, message }): ClusterEvent => ({
         type: status === 'True' ? 'Normal' : 'Warning',
@@ -60,6 +60,7 @@ export function statusEvents(before: JsonObject, now: JsonObject, step: ClusterE
       }),
     ),
     ...Object.entries(WARNINGS).map(([type, reasons]) => conditionWarning(before, now, type, reasons)),
+    // A rollout step gets an Event, unless the status has already shown it.
     step !== null && step.message !== before['reason'] && step,
   ]
   return events.filter((event) => event !== false)

@@ -1,3 +1,6 @@
+// The operator's own settings, with the key names of Zalando's postgres-operator. `DEFAULTS` declares each key, and the type of its default decides
+// how a value is parsed. An invalid value falls back to the default, except for settings that protect data, with which the operator refuses to start.
+
 import { isObject, type Json, type JsonObject, parseJson } from '../../cluster/text/json.ts'
 import { parseBool, parseInteger, shortForm } from '../../cluster/text/values.ts'
 import { type FieldProblem, plainText } from './manifest/reader.ts'
@@ -238,12 +241,12 @@ export function parseSettings(document: JsonObject, parse: TextParser = parseJso
     if (given === undefined || given === null || given === '') return [key, value] as const
     const structure = typeof given === 'string' && /^\s*[[{]|\n/.test(given) ? parse(given) : undefined
     const isStructured = Array.isArray(structure) || (isObject(structure) && typeof value === 'object')
-    const understood = parseLike(value, isStructured ? (structure ?? given) : given, key)
-    if (understood instanceof Expected) {
-      problems.push({ key, message: `is ${shortForm(given)}: expected ${understood.form}` })
+    const parsed = parseAsTypeOf(value, isStructured ? (structure ?? given) : given, key)
+    if (parsed instanceof InvalidValue) {
+      problems.push({ key, message: `is ${shortForm(given)}: expected ${parsed.form}` })
       return [key, value] as const
     }
-    return [key, understood] as const
+    return [key, parsed] as const
   })
   const unknown = [...flat.keys()]
   const refusals = [
@@ -257,7 +260,8 @@ export function parseSettings(document: JsonObject, parse: TextParser = parseJso
 
 type Value = Settings[keyof Settings]
 
-class Expected {
+/** The result of a failed parse. `form` says what was expected. */
+class InvalidValue {
   readonly form: string
 
   constructor(form: string) {
@@ -266,27 +270,27 @@ class Expected {
 }
 
 /** Parses `given` into the type of the default `value`. */
-function parseLike(value: Value, given: Json, key: string): Value | Expected {
-  if (typeof value === 'boolean') return parseBool(given) ?? new Expected('true or false')
-  if (typeof value === 'number') return parseInteger(given) ?? new Expected('a whole number')
+function parseAsTypeOf(value: Value, given: Json, key: string): Value | InvalidValue {
+  if (typeof value === 'boolean') return parseBool(given) ?? new InvalidValue('true or false')
+  if (typeof value === 'number') return parseInteger(given) ?? new InvalidValue('a whole number')
   if (Array.isArray(value)) {
     const items: readonly (Json | undefined)[] = Array.isArray(given) ? given : [isObject(given) ? given : mapOf(given)]
-    return items.every(isObject) ? items : new Expected('a map, or a list of maps')
+    return items.every(isObject) ? items : new InvalidValue('a map, or a list of maps')
   }
   if (key === 'persistent_volume_claim_retention_policy') return retentionPolicy(given)
   if (typeof value === 'object')
-    return mapOf(given) ?? new Expected('a map, or a text such as application:spilo,team:a')
-  if (typeof given === 'object' && !(Array.isArray(given) && LISTS.test(key))) return new Expected('a text')
+    return mapOf(given) ?? new InvalidValue('a map, or a text such as application:spilo,team:a')
+  if (typeof given === 'object' && !(Array.isArray(given) && LISTS.test(key))) return new InvalidValue('a text')
   const written = Array.isArray(given) ? given.map(plainText).join(',') : plainText(given)
   // A YAML block scalar ends with a line break.
   const text = FORMS.has(key) ? written.trim() : written
   if (key === 'maintenance_windows' && !listOf(text).every((window) => WINDOW.test(window)))
-    return new Expected('windows such as 01:00-06:00,Sat:22:00-04:00')
-  if (key === 'node_readiness_label_merge' && text !== 'AND' && text !== 'OR') return new Expected('AND or OR')
+    return new InvalidValue('windows such as 01:00-06:00,Sat:22:00-04:00')
+  if (key === 'node_readiness_label_merge' && text !== 'AND' && text !== 'OR') return new InvalidValue('AND or OR')
   const [form, expected = ''] = FORMS.get(key) ?? []
-  if (form && !form.test(text)) return new Expected(expected)
+  if (form && !form.test(text)) return new InvalidValue(expected)
   const isDuration = durationMs(value) !== null && !key.includes('name')
-  return isDuration && durationMs(text) === null ? new Expected('a duration such as 5m') : text
+  return isDuration && durationMs(text) === null ? new InvalidValue('a duration such as 5m') : text
 }
 
 const WORD = [/^[^\s"'\\#]+$/, 'one word'] as const
@@ -306,14 +310,15 @@ const FORMS = new Map<string, readonly [RegExp, string]>([
   ['oauth_scope', LINE],
 ])
 
+/** These settings may be written as a list, which is stored as a comma-separated text. */
 const LISTS = /_(labels|annotations|taints|windows|capabilities|roles|names|namespaces|teams|pull_secrets|versions)$/
 
-function retentionPolicy(given: Json): Value | Expected {
+function retentionPolicy(given: Json): Value | InvalidValue {
   const policy = mapOf(given)
   const isKnown = (entry: readonly string[]): boolean => /^when_(deleted|scaled):(retain|delete)$/.test(entry.join(':'))
   return policy && Object.entries(policy).every(isKnown)
     ? policy
-    : new Expected('when_deleted and when_scaled, each retain or delete')
+    : new InvalidValue('when_deleted and when_scaled, each retain or delete')
 }
 
 function mapOf(given: Json): Readonly<Record<string, string>> | undefined {

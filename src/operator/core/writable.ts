@@ -1,4 +1,7 @@
-/** Decides whether clients can write, from the agents' verdict and the endpoints of the primary's Service. */
+/**
+ * Decides for the cluster's status whether clients can write. The agents give their own verdict in `GET /dashboard/state`. The operator also checks
+ * that the primary's Service leads to the leader, because clients connect through it.
+ */
 import { parseRole } from '../../cluster/instance.ts'
 import { parseProblems } from '../../cluster/reports/member-problem.ts'
 import { writeObstacle } from '../../cluster/reports/write-obstacle.ts'
@@ -35,7 +38,7 @@ const WRITES: ReadonlyMap<string, WriteVerdict['writes']> = new Map([
 /** @returns `null` if no member leads and no agent has a verdict */
 export function writeVerdict(facts: WriteFacts): WriteVerdict | null {
   const { state, leader, leaderIp, endpoints } = facts
-  const verdict = textAt(state, 'verdict', 'code') === '' ? withoutVerdict(facts) : ofAgents(facts)
+  const verdict = textAt(state, 'verdict', 'code') === '' ? fromMemberKey(facts) : fromAgentsVerdict(facts)
   if (verdict?.writes !== 'yes' || endpoints === null) return verdict
   const addresses = listAt(endpoints, 'subsets').flatMap((one) => listAt(one, 'addresses'))
   const name = textAt(endpoints, 'metadata', 'name')
@@ -57,7 +60,7 @@ const following = (leader: string): WriteVerdict => ({
   message: `${leader} follows another cluster`,
 })
 
-function ofAgents({ state, leader }: WriteFacts): WriteVerdict {
+function fromAgentsVerdict({ state, leader }: WriteFacts): WriteVerdict {
   const writes = WRITES.get(textAt(state, 'verdict', 'code')) ?? 'unknown'
   // The agents' own sentence says how long the leader has led, so it would change the status in every reconcile.
   if (writes === 'yes' && leader) return { writes, message: `${leader.name} is the leader` }
@@ -66,7 +69,7 @@ function ofAgents({ state, leader }: WriteFacts): WriteVerdict {
 }
 
 /** Patroni and the first release answer without a verdict, so the operator judges by their leader's member key. */
-function withoutVerdict({ state, leader, leaderKey }: WriteFacts): WriteVerdict | null {
+function fromMemberKey({ state, leader, leaderKey }: WriteFacts): WriteVerdict | null {
   if (!leader) return null
   const leads = `${leader.name} is the leader`
   if (leader.isStandbyLeader) return following(leader.name)

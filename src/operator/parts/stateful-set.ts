@@ -52,6 +52,7 @@ export interface StatefulSetState {
 
 interface TemplateFacts {
   readonly size: number
+  /** How often the system passwords have changed. A new count changes the template, and so replaces the pods. */
   readonly passwordChanges: number
   /** No member has data, so the pods get the manifest's `bootstrap` section instead of keeping theirs. */
   readonly isCorrectable: boolean
@@ -97,7 +98,7 @@ export async function keepStatefulSet(
   const replicas = before ? replicasOf(before) : Math.max(size, podCount(pods, manifest.name))
   if (before && textAt(before, 'metadata', 'deletionTimestamp') !== '') return done({ replicas, revision: null })
   const template = templateOf(before, pods)
-  const made = statefulSet(manifest, settings, {
+  const generated = statefulSet(manifest, settings, {
     replicas,
     firstConfiguration: firstConfiguration(
       isCorrectable ? undefined : template,
@@ -106,9 +107,10 @@ export async function keepStatefulSet(
     before: template,
     passwordChanges,
   })
-  const bare = withoutOldPods(withNewestDefaults(made, manifest, settings, template), before, pods)
+  // While a WAL volume is being added, `withoutOldPods` makes the selector exclude the pods that lack it.
+  const unannotated = withoutOldPods(withNewestDefaults(generated, manifest, settings, template), before, pods)
   const digest = createHash('sha256')
-    .update(JSON.stringify(withoutImages(mapAt(bare, 'spec', 'template'))))
+    .update(JSON.stringify(withoutImages(mapAt(unannotated, 'spec', 'template'))))
     .digest('hex')
   const olderImages = sameButForImages(before, digest, pods)
   const folder = manifest.spec.volume.subPath ?? ''
@@ -118,20 +120,24 @@ export async function keepStatefulSet(
     )
   const inUse = whyWalVolumeStays(manifest.spec, claims)
   if (inUse !== null) return failed(inUse)
-  const isChange = before !== null && !hasTemplate(before, digest, imagesOf(bare))
+  const isChange = before !== null && !hasTemplate(before, digest, imagesOf(unannotated))
   const finding =
     isChange && Math.min(replicas, manifest.spec.instances) > 0
-      ? await checkChange(scope, before, bare, pods, claims)
-      : await checkRoutinely(scope, bare)
+      ? await checkChange(scope, before, unannotated, pods, claims)
+      : await checkAdmissionOnly(scope, unannotated)
   if (finding.obstacle !== null)
     return typeof finding.obstacle === 'string' ? failed(finding.obstacle) : finding.obstacle
   const unchecked = isChange ? finding.unchecked.join('; ') : textAt(before, 'metadata', 'annotations', UNCHECKED)
   const annotations = {
-    [IMAGE_REVISIONS]: JSON.stringify({ digest, images: imagesOf(bare), revisions: olderImages }),
+    [IMAGE_REVISIONS]: JSON.stringify({ digest, images: imagesOf(unannotated), revisions: olderImages }),
     [DEFAULT_IMAGE]: settings.docker_image,
     ...(unchecked === '' ? {} : { [UNCHECKED]: unchecked }),
   }
-  const wanted = withInheritance({ ...bare, metadata: { ...mapAt(bare, 'metadata'), annotations } }, manifest, settings)
+  const wanted = withInheritance(
+    { ...unannotated, metadata: { ...mapAt(unannotated, 'metadata'), annotations } },
+    manifest,
+    settings,
+  )
   const warnOfSkippedChecks = async (): Promise<void> => {
     if (isChange && unchecked !== '') await report.note(skippedChecksEvent(unchecked), budget)
   }
@@ -139,8 +145,8 @@ export async function keepStatefulSet(
   if (applied.kind === 'refused' && applied.status === UNPROCESSABLE && before) {
     // Either an immutable field has changed, or the template is invalid, as with a misspelt pod field. A dry run tells which, and for an invalid one
     // the old object stays.
-    const rehearsal = await api.rehearse(wanted, budget)
-    if (rehearsal.kind !== 'done') return failed(troubleOf(reference, rehearsal))
+    const dryRun = await api.rehearse(wanted, budget)
+    if (dryRun.kind !== 'done') return failed(troubleOf(reference, dryRun))
     log.info(`StatefulSet ${manifest.name} is recreated, its pods stay: ${applied.reason}`)
     await warnOfSkippedChecks()
     const deleted = await api.delete(reference, budget, { orphan: true })
@@ -150,6 +156,7 @@ export async function keepStatefulSet(
   await warnOfSkippedChecks()
   await endTrials(scope)
   const { object } = applied
+  // While a WAL volume is being added, the StatefulSet controller stalls, so the operator creates and removes the pods for it.
   const stalled = isObserved(object) ? await helpStalledSet(scope, object, pods) : null
   if (stalled !== null) return failed(stalled)
   const revision = isObserved(object) ? textAt(object, 'status', 'updateRevision') : null
@@ -167,8 +174,8 @@ function imagesOf(set: JsonObject): string {
  * template itself. Earlier releases recorded no images in that annotation.
  */
 function hasTemplate(set: JsonObject, digest: string, images: string): boolean {
-  const noted = parseJson(textAt(set, 'metadata', 'annotations', IMAGE_REVISIONS))
-  return textAt(noted, 'digest') === digest && (textAt(noted, 'images') || imagesOf(set)) === images
+  const recorded = parseJson(textAt(set, 'metadata', 'annotations', IMAGE_REVISIONS))
+  return textAt(recorded, 'digest') === digest && (textAt(recorded, 'images') || imagesOf(set)) === images
 }
 
 /** Checks that pods of the new template could run. If not, the StatefulSet keeps the old template, so that even an evicted member can start again. */
@@ -185,24 +192,27 @@ async function checkChange(
   const successors = Math.min(replicasOf(before), scope.manifest.spec.instances)
   // The quota is not checked again while trial pods exist, because they use part of it themselves, and it had room when they were created.
   const exchange = Object.keys(trials).length > 0 ? null : { old: pods, successors }
-  const [, ofWal] = claims.some(({ kind }) => kind === 'wal') ? [] : listAt(wanted, 'spec', 'volumeClaimTemplates')
+  const [, newWalClaim] = claims.some(({ kind }) => kind === 'wal')
+    ? []
+    : listAt(wanted, 'spec', 'volumeClaimTemplates')
   const finding = combined(
     await Promise.all([
       checkAdmission(scope, wanted, exchange),
       checkReferences(scope, wanted),
-      ofWal ? checkClaim(scope, mapAt(ofWal)) : NOTHING_FOUND,
+      newWalClaim ? checkClaim(scope, mapAt(newWalClaim)) : NOTHING_FOUND,
     ]),
   )
   if (finding.obstacle !== null) return finding
   const running = pods.filter(
     (pod) => textAt(pod, 'status', 'phase') === 'Running' && textAt(pod, 'metadata', 'deletionTimestamp') === '',
   )
+  // Trial pods are needed only if all members run. Otherwise the member that is down gets the new template first, and tests it.
   const members = running.length >= replicasOf(before) ? running : []
   return combined([finding, await checkOnNodes(scope, templates, members, trials)])
 }
 
 /** Checks in a dry run that Kubernetes admits a pod of the template. This also covers a new or stopped cluster, and a changed admission policy. */
-async function checkRoutinely(scope: Scope, wanted: JsonObject): Promise<Finding> {
+async function checkAdmissionOnly(scope: Scope, wanted: JsonObject): Promise<Finding> {
   const obstacle = await scope.recent.unlessDone(
     `${scope.manifest.uid} trial`,
     mapAt(wanted, 'spec', 'template'),

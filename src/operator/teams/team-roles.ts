@@ -1,3 +1,6 @@
+// Gives the people in a cluster's team a PostgreSQL role each. The roster, which is the list of those people, comes from the Teams API. `teamPlan`
+// turns it into SQL, and this file runs that SQL on the leader.
+
 import type { Client } from 'pg'
 import { parameter } from '../core/databases/memberships.ts'
 import type { TeamsState } from '../core/status.ts'
@@ -27,6 +30,7 @@ export async function keepTeamRoles(
   if (!hasTeams(settings) || manifest.spec.standby || !settings.enable_database_access) return null
   if (!leader || !members?.some(({ isLeader, isHealthy }) => isLeader && isHealthy)) return 'unknown'
   const roster = await directory.roster(manifest.spec.team)
+  // `unlessDone` skips the SQL if it has succeeded with the same input within the last minute.
   const input = [manifest.generation, leader.ip, roster.gaps.length > 0, ...roster.members]
   const failure = await recent.unlessDone(`${manifest.uid} teams`, input, async () => {
     const work = new Provisioning()
@@ -38,6 +42,7 @@ export async function keepTeamRoles(
     if (work.changes > 0) log.info(`${manifest.namespace}/${manifest.name}: ${work.changes} changes to team roles`)
     return work.failures.slice(0, PROBLEMS_MAX).join('; ') || null
   })
+  // A gap is a reason why the roster may be incomplete. While there is one, nothing is revoked from any role.
   const gaps = roster.gaps.slice(0, PROBLEMS_MAX).join('; ')
   const problems = [gaps && `no team role is removed or renamed: ${gaps}`, failure].filter(Boolean)
   const summary = [`${roster.members.size} team members`, whyNoLogin(settings, manifest.spec)]

@@ -36,7 +36,8 @@ interface UpgradeOutcome {
   readonly previousMajorVersion: string | null
 }
 
-interface Situation {
+interface ClusterState {
+  /** The cluster's DCS keys, as the operator has read them from Kubernetes. `system` in it is the system identifier. */
   readonly store: Store
   readonly seen: Observation
   /** What the pods would need next without an upgrade. */
@@ -48,11 +49,11 @@ interface Situation {
 /**
  * Returns the manifest for the pod template. A new pod has to copy the existing data, so it gets the new version only when the upgrade is
  * finished.
- * @param known `status.majorVersion`
+ * @param statusVersion `status.majorVersion`
  */
-export function withVersionOfData(manifest: Manifest, store: Store, known: string): Manifest {
+export function withVersionOfData(manifest: Manifest, store: Store, statusVersion: string): Manifest {
   const record = recordOf(store)
-  const version = record ? String((record.phase === 'finished' ? record.new : record.old).major) : known
+  const version = record ? String((record.phase === 'finished' ? record.new : record.old).major) : statusVersion
   return version === '' ? manifest : { ...manifest, spec: { ...manifest.spec, version } }
 }
 
@@ -62,21 +63,27 @@ function recordOf({ configuration, system }: Store): InPlaceRecord | null {
   return record && (!isOver(record) || generationInForce(record).system === system) ? record : null
 }
 
-/** Makes the major version follow the manifest. */
-export async function keepVersion(scope: ReconcileScope, situation: Situation): Promise<UpgradeOutcome> {
+/**
+ * Begins or advances an upgrade if the data's major version differs from the manifest's, or an upgrade is unfinished. In the result, a `wait`
+ * replaces the rollout step unless that step is safe during the upgrade.
+ */
+export async function keepVersion(scope: ReconcileScope, situation: ClusterState): Promise<UpgradeOutcome> {
   const { store, seen, step } = situation
   const record = recordOf(store)
   const majorVersion = record ? String(generationInForce(record).major) : seen.majorVersion
   const previousMajorVersion = record && !isOver(record) ? String(record.old.major) : null
-  const usual = { step, failure: null, majorVersion, previousMajorVersion }
+  const unchanged = { step, failure: null, majorVersion, previousMajorVersion }
   if (majorVersion === null || (previousMajorVersion === null && majorVersion === scope.manifest.spec.version))
-    return usual
+    return unchanged
   const facts = await gatherFacts(scope, situation, record)
   const verdict = facts && judgeUpgrade({ ...facts, running: Number(majorVersion) })
-  if (verdict?.kind === 'nothing') return usual
-  if (verdict?.kind === 'refused') return { ...usual, failure: verdict.reason }
-  const waiting = { ...usual, step: { kind: 'wait', reason: verdict?.reason ?? 'the leader does not answer' } as const }
-  if (!verdict?.write) return mayGoOn(step, record, seen.pods.length) ? usual : waiting
+  if (verdict?.kind === 'nothing') return unchanged
+  if (verdict?.kind === 'refused') return { ...unchanged, failure: verdict.reason }
+  const waiting = {
+    ...unchanged,
+    step: { kind: 'wait', reason: verdict?.reason ?? 'the leader does not answer' } as const,
+  }
+  if (!verdict?.write) return mayGoOn(step, record, seen.pods.length) ? unchanged : waiting
   scope.log.info(`${scope.manifest.namespace}/${scope.manifest.name}: ${verdict.reason}`)
   return {
     ...waiting,
@@ -87,7 +94,7 @@ export async function keepVersion(scope: ReconcileScope, situation: Situation): 
 /** @returns `null` if the agent has stopped answering since the observation */
 async function gatherFacts(
   scope: ReconcileScope,
-  situation: Situation,
+  situation: ClusterState,
   record: InPlaceRecord | null,
 ): Promise<Omit<UpgradeFacts, 'running'> | null> {
   const { manifest, budget } = scope
@@ -95,7 +102,7 @@ async function gatherFacts(
   const members = seen.agent ? (await seen.agent.cluster({ signal: budget.signal }).catch(() => null))?.members : []
   if (!members) return null
   const primary = members.find(({ role, state }) => role === 'leader' && state === 'running')?.name ?? null
-  const fit = members.filter(({ state, tags }) => state === 'streaming' && !tags?.['nofailover'])
+  const promotable = members.filter(({ state, tags }) => state === 'streaming' && !tags?.['nofailover'])
   const hasWalG = textAt(store.configuration, 'backup', 'tool') === 'wal-g'
   const needsStatistics = record?.phase === 'upgraded' && primary !== null
   return {
@@ -107,23 +114,25 @@ async function gatherFacts(
     system: store.system,
     primary,
     instances: manifest.spec.instances,
-    candidates: seen.pods.map(({ name }) => name).filter((pod) => fit.some(({ name }) => name === pod)),
+    candidates: seen.pods.map(({ name }) => name).filter((pod) => promotable.some(({ name }) => name === pod)),
+    // `record.kept` is the replica that stays on the old version for a rollback. It reports `way_back` while it has the old data.
     hasWayBack: members.some(
       ({ name, problems }) => name === record?.kept && problems?.some(({ code }) => code === 'way_back'),
     ),
     isSettled: step.kind === 'nothing',
     isInWindow: isInWindow(manifest.spec.windows, scope.clock.wallMs()),
-    statistics: needsStatistics ? await keepStatistics(scope, situation) : null,
+    statistics: needsStatistics ? await ensureStatistics(scope, situation) : null,
     hasWalG,
     isStrict: isStrict(store),
     obstacle: obstacleOf(manifest, situation) ?? (hasWalG ? await obstacleOfWalG(scope).catch(errorText) : null),
-    reservation: reservationOf(scope),
+    reservation: whyConsentIsNeeded(scope),
   }
 }
 
-async function keepStatistics(
+/** Runs ANALYZE once for the upgraded data, whose planner statistics are missing. Returns why that is not done yet, or `null`. */
+async function ensureStatistics(
   scope: ReconcileScope,
-  { store, seen: { leader }, passwords }: Situation,
+  { store, seen: { leader }, passwords }: ClusterState,
 ): Promise<string | null> {
   const { manifest, settings, recent, clock } = scope
   if (!settings.enable_database_access) return null
@@ -137,7 +146,7 @@ async function keepStatistics(
 
 const isStrict = ({ configuration }: Store): boolean => isTruthy(configuration['synchronous_mode_strict'])
 
-function obstacleOf({ spec }: Manifest, { store, seen }: Situation): string | null {
+function obstacleOf({ spec }: Manifest, { store, seen }: ClusterState): string | null {
   if (spec.standby)
     return 'a standby cluster is not upgraded. Upgrade its source, then delete this cluster and create it again'
   if (seen.isPaused) return 'the cluster is paused'
@@ -159,6 +168,6 @@ async function obstacleOfWalG({ api, budget, manifest }: ReconcileScope): Promis
   return whyOneArchive(await readPlace(scope, mapAt(set, 'spec', 'template')))
 }
 
-function reservationOf({ settings: { major_version_upgrade_mode: mode } }: ReconcileScope): string | null {
+function whyConsentIsNeeded({ settings: { major_version_upgrade_mode: mode } }: ReconcileScope): string | null {
   return mode === 'manual' || mode === 'full' ? null : `the setting major_version_upgrade_mode is ${mode}`
 }

@@ -10,6 +10,7 @@ import type { CustomBootstrap } from './files/main-file.ts'
 /** A step that waits until the postmaster `server` accepts connections: adopting its settings (`join`), or applying a change (`apply`). */
 export interface PostponedStep {
   readonly step: 'join' | 'apply'
+  /** Identifies the postmaster for which the step was postponed. */
   readonly server: string | null
 }
 
@@ -18,9 +19,12 @@ export type Phase =
   | { readonly name: 'managed' }
   /** The agent has adopted a running standby, whose postgresql.conf is still that of the former agent. */
   | { readonly name: 'inherited file' }
+  /** The server does not accept connections yet. `next` is the phase that follows once the postponed step resumes. */
   | { readonly name: 'postponed'; readonly postponed: PostponedStep; readonly next: 'managed' | 'inherited file' }
+  /** A bootstrap method other than initdb is creating the cluster, and the files hold its temporary settings. */
   | { readonly name: 'custom bootstrap'; readonly bootstrap: CustomBootstrap }
 
+/** `standby joined`: the agent has adopted a running standby. `file written`: the agent has written postgresql.conf. */
 export type PhaseEvent =
   | { readonly kind: 'custom bootstrap begins'; readonly bootstrap: CustomBootstrap }
   | { readonly kind: 'step postponed'; readonly postponed: PostponedStep }
@@ -30,12 +34,12 @@ export function nextPhase(phase: Phase, event: PhaseEvent): Phase {
   // A bootstrap makes new data, so it leaves nothing of an earlier server to wait for. Its end applies the whole configuration.
   if (event.kind === 'custom bootstrap begins') return { name: 'custom bootstrap', bootstrap: event.bootstrap }
   if (phase.name === 'custom bootstrap') return event.kind === 'custom bootstrap ends' ? { name: 'managed' } : phase
-  const present = phase.name === 'postponed' ? phase.next : phase.name
+  const underlying = phase.name === 'postponed' ? phase.next : phase.name
   switch (event.kind) {
     case 'step postponed':
-      return { name: 'postponed', postponed: event.postponed, next: present }
+      return { name: 'postponed', postponed: event.postponed, next: underlying }
     case 'step resumed':
-      return { name: present }
+      return { name: underlying }
     case 'standby joined':
     case 'file written': {
       const next = event.kind === 'standby joined' ? 'inherited file' : 'managed'

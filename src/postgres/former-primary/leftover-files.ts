@@ -17,7 +17,7 @@ import type { ReplayParts } from './replay.ts'
 const RELATION_FILE = /^(\d+)(?:_[a-z]+)?(?:\.\d+)?$/
 const FIRST_NORMAL_OID = 16_384
 /** Only file numbers within this distance ahead of the OID counter are suspect. A server uses far fewer OIDs between two flushes of its WAL. */
-const REACH = 2 ** 24
+const SUSPECT_OID_RANGE = 2 ** 24
 
 /** A database's directory in one tablespace, or `global`. */
 interface Folder {
@@ -44,10 +44,11 @@ export async function findLeftovers(
   for (const { path, names } of folders) {
     const ahead = names.filter((name) => isAhead(numberOf(name), nextOid))
     if (ahead.length === 0) continue
-    const ofDatabase = folders.filter((other) => basename(other.path) === basename(path))
-    const home = ofDatabase.find((other) => other.names.includes('pg_filenode.map'))
-    const catalog = home && (await readCatalog(join(dataDir, home.path), home.names, control))
-    if (!home || !catalog) {
+    const foldersOfDatabase = folders.filter((other) => basename(other.path) === basename(path))
+    const catalogFolder = foldersOfDatabase.find((other) => other.names.includes('pg_filenode.map'))
+    const catalog =
+      catalogFolder && (await readCatalog(join(dataDir, catalogFolder.path), catalogFolder.names, control))
+    if (!catalogFolder || !catalog) {
       log.warning(`${path} is not checked for files that a crash has left, because its catalog cannot be read`)
       continue
     }
@@ -56,9 +57,10 @@ export async function findLeftovers(
   }
   if (suspects.length === 0 || control.clusterState === 'shut down') return suspects
   // Nearly always the WAL since the checkpoint has reserved the numbers of these files, and then they are no longer suspect.
-  const atEnd = await nextOidInWal(parts, nextOid, signal)
-  if (atEnd === null) log.warning('Files that a crash has left are not looked for, because the WAL cannot be read')
-  return suspects.filter((path) => atEnd !== null && isAhead(numberOf(basename(path)), atEnd))
+  const nextOidAtWalEnd = await nextOidInWal(parts, nextOid, signal)
+  if (nextOidAtWalEnd === null)
+    log.warning('Files that a crash has left are not looked for, because the WAL cannot be read')
+  return suspects.filter((path) => nextOidAtWalEnd !== null && isAhead(numberOf(basename(path)), nextOidAtWalEnd))
 }
 
 function numberOf(name: string): number {
@@ -66,7 +68,7 @@ function numberOf(name: string): number {
 }
 
 function isAhead(number: number, nextOid: number): boolean {
-  return number >= FIRST_NORMAL_OID && Number.isInteger(nextOid) && (number - nextOid) >>> 0 < REACH
+  return number >= FIRST_NORMAL_OID && Number.isInteger(nextOid) && (number - nextOid) >>> 0 < SUSPECT_OID_RANGE
 }
 
 /** An empty file is harmless, because replay would create the same. An init fork does harm even if it is empty. */

@@ -44,12 +44,16 @@ export interface LifecycleHooks {
 export class Lifecycle implements ServerLifecycle {
   readonly #parts: LifecycleParts
   readonly #hooks: LifecycleHooks
-  /** The latest start of the server. It can outlast the call that requested it. */
-  #latest: Launch | null = null
-  /** Whether a standby has exited soon after it opened, which the following starts need to know. */
+  /**
+   * A `Launch` tracks one start of the server until it accepts connections or exits. This is the latest, which can outlast the call that requested
+   * it.
+   */
+  #latestLaunch: Launch | null = null
+  /** Whether a standby has exited soon after it began to accept connections. If so, a later start counts as a success only after a probation. */
   readonly #relapse: Relapse = { isFeared: false }
   /** The start, or the start half of a restart, for which a caller waits. */
   #awaitedLaunch: Launch | null = null
+  /** The previous sample by which `repeatHungRecovery` recognizes a recovery that hangs. */
   #recoveryIdleness: Idleness | null = null
 
   constructor(parts: LifecycleParts, hooks: LifecycleHooks) {
@@ -70,7 +74,7 @@ export class Lifecycle implements ServerLifecycle {
 
   async #start(request: ServerStart, callback: CallbackName | null, signal: AbortSignal): Promise<StartOutcome> {
     if (this.#parts.server.hasKilledProcesses) return 'failed'
-    const outcome = await this.#launching(callback, (launch) => this.#bringUp(request, launch, signal))
+    const outcome = await this.#withAwaitedLaunch(callback, (launch) => this.#launchOrAdopt(request, launch, signal))
     if (outcome === 'failed') await this.#awaitConfigurationBackup(signal)
     return outcome
   }
@@ -80,12 +84,12 @@ export class Lifecycle implements ServerLifecycle {
    * not meet a late write.
    */
   async #awaitConfigurationBackup(signal: AbortSignal): Promise<void> {
-    const launch = this.#latest
+    const launch = this.#latestLaunch
     if (launch) await firstOf(this.#parts, CONFIGURATION_BACKUP_MS, signal, () => [launch.copying])
   }
 
   /** A data directory can have only one postmaster, so one that already runs is adopted. */
-  async #bringUp(request: ServerStart, launch: Launch, signal: AbortSignal): Promise<StartOutcome> {
+  async #launchOrAdopt(request: ServerStart, launch: Launch, signal: AbortSignal): Promise<StartOutcome> {
     const { server, sql, log } = this.#parts
     await this.#hooks.beforeStart(signal)
     sql.close()
@@ -102,7 +106,7 @@ export class Lifecycle implements ServerLifecycle {
   }
 
   #track(launch: Launch): Launch {
-    this.#latest = launch
+    this.#latestLaunch = launch
     return launch
   }
 
@@ -111,12 +115,13 @@ export class Lifecycle implements ServerLifecycle {
    * the server, or it may be restarting after the crash of a backend.
    */
   #currentLaunch(): Launch {
-    if (this.#latest?.isCurrent) return this.#latest
+    if (this.#latestLaunch?.isCurrent) return this.#latestLaunch
     const found = new Launch(this.#parts, 'on_start', this.#relapse)
     found.runsAs(this.#parts.server.current())
     return this.#track(found)
   }
 
+  /** With `unlessPromoted`, the result is `failed` and the server keeps running, or is started again, if a DBA promotes it by hand in a pause. */
   async stop(request: StopRequest, signal: AbortSignal): Promise<'stopped' | 'failed'> {
     const { settings, sql } = this.#parts
     sql.forgetObservation()
@@ -130,14 +135,16 @@ export class Lifecycle implements ServerLifecycle {
     const outcome = await stopServer(this.#parts, request, signal, request.unlessPromoted ? isCalledOff : undefined)
     // A failover from a disk that hangs does not wait for that disk.
     if (!request.untilFenced) await this.#awaitConfigurationBackup(signal)
-    return mayBePromoted && outcome === 'stopped' && (await this.#reopensPrimary(request, signal)) ? 'failed' : outcome
+    return mayBePromoted && outcome === 'stopped' && (await this.#restartIfPromotedByHand(request, signal))
+      ? 'failed'
+      : outcome
   }
 
   async #isBeingPromotedByHand(): Promise<boolean> {
     const { dataDirectory, settings, log } = this.#parts
-    const isLeft = settings().paused && isPromotedByHand(await promotionSigns(dataDirectory.path), settings().paused)
-    if (isLeft) log.info('The agent leaves PostgreSQL as it is, because it is being promoted by hand in a pause')
-    return isLeft
+    const isByHand = settings().paused && isPromotedByHand(await promotionSigns(dataDirectory.path), settings().paused)
+    if (isByHand) log.info('The agent leaves PostgreSQL as it is, because it is being promoted by hand in a pause')
+    return isByHand
   }
 
   /**
@@ -146,7 +153,7 @@ export class Lifecycle implements ServerLifecycle {
    * promotion that was requested but did not finish is not completed: the DBA's command has not reported success, and the DBA may have turned to
    * another standby.
    */
-  async #reopensPrimary({ forRestart }: StopRequest, signal: AbortSignal): Promise<boolean> {
+  async #restartIfPromotedByHand({ forRestart }: StopRequest, signal: AbortSignal): Promise<boolean> {
     const { dataDirectory, settings, log } = this.#parts
     const { isRequested, hasLeftRecovery } = await promotionSigns(dataDirectory.path)
     if (isRequested && !hasLeftRecovery)
@@ -174,7 +181,7 @@ export class Lifecycle implements ServerLifecycle {
     signal: AbortSignal,
   ): Promise<StartOutcome> {
     const { server } = this.#parts
-    return this.#launching(callback, async (launch) => {
+    return this.#withAwaitedLaunch(callback, async (launch) => {
       const unlessPromoted = request.following !== undefined && this.#runsAsStandby()
       server.enters('restarting')
       const hook = beforeSignal ? { beforeSignal } : {}
@@ -182,8 +189,8 @@ export class Lifecycle implements ServerLifecycle {
         { mode: 'fast', checkpoint: true, limitMs: null, stallLimitMs, forRestart: true, unlessPromoted, ...hook },
         signal,
       )
-      const mayStart = stopped === 'stopped' && !launch.cancelled && (await this.#staysStandby(request, signal))
-      const outcome = mayStart ? await this.#bringUp(request, launch, signal) : 'failed'
+      const mayStart = stopped === 'stopped' && !launch.cancelled && (await this.#ensureStandbySignal(request, signal))
+      const outcome = mayStart ? await this.#launchOrAdopt(request, launch, signal) : 'failed'
       if (outcome === 'failed') server.enters('restart failed')
       return outcome
     })
@@ -198,12 +205,12 @@ export class Lifecycle implements ServerLifecycle {
    * Outside a pause, this restores standby.signal if a promotion by hand removed it during the stop. Otherwise the server would start as a primary
    * without the leader lock.
    */
-  async #staysStandby({ following }: ServerStart, signal: AbortSignal): Promise<boolean> {
+  async #ensureStandbySignal({ following }: ServerStart, signal: AbortSignal): Promise<boolean> {
     if (!following || (await this.#parts.dataDirectory.hasRecoverySignal())) return true
     return this.#prepareToFollow(following, signal)
   }
 
-  async #launching(
+  async #withAwaitedLaunch(
     callback: CallbackName | null,
     work: (launch: Launch) => Promise<StartOutcome>,
   ): Promise<StartOutcome> {
@@ -263,12 +270,12 @@ export class Lifecycle implements ServerLifecycle {
     const { server, callbacks } = this.#parts
     if (this.#runsAsStandby() && (await this.#isBeingPromotedByHand())) return 'failed'
     if (!(await this.#prepareToFollow(request, signal))) return 'failed'
-    const turn = planTurn({ isAlive: server.isAlive(), role: server.role, isRoleKnown: callbacks.attempted }, request)
-    if (turn.means === 'reload') return this.#followByReload(turn, request, signal)
+    const plan = planTurn({ isAlive: server.isAlive(), role: server.role, isRoleKnown: callbacks.attempted }, request)
+    if (plan.means === 'reload') return this.#followByReload(plan, request, signal)
     const start = { role: request.role, timeoutMs: request.timeoutMs, following: request }
-    if (turn.means === 'restart') return this.#restart(start, turn.callback, signal)
+    if (plan.means === 'restart') return this.#restart(start, plan.callback, signal)
     // In a pause `#prepareToFollow` writes no standby.signal for a running server. That server may have exited since, and then needs the file.
-    return (await this.#staysStandby(start, signal)) ? this.#start(start, turn.callback, signal) : 'failed'
+    return (await this.#ensureStandbySignal(start, signal)) ? this.#start(start, plan.callback, signal) : 'failed'
   }
 
   async #followByReload(
@@ -290,6 +297,7 @@ export class Lifecycle implements ServerLifecycle {
     this.#recoveryIdleness = repeatIfHung(this.#parts, this.#recoveryIdleness)
   }
 
+  /** Whether `prePromote` has anything to run: the user's `pre_promote` script, or the agent's own check. */
   hasPrePromoteScript(): boolean {
     return (
       Boolean(this.#parts.config().postgresql.prePromote) || this.#parts.agent?.()?.promotionCheck.applies() === true

@@ -9,20 +9,20 @@ import { historyFiles, walFolder } from '../../pg-tools/history-files.ts'
 import { dataDirectoryModes, exists, replaceFile, syncDirectory } from '../files.ts'
 
 /**
- * Makes the next promotion of a server on timeline `own` choose the timeline ID `begins`, by writing a placeholder history file for each ID between
+ * Makes the next promotion of a server on timeline `own` choose the timeline ID `target`, by writing a placeholder history file for each ID between
  * the two.
  * @returns a function `undo` that removes those files if the promotion does not happen, or the reason why that ID cannot be chosen
  */
 export async function passTimelines(
   dataDir: string,
   own: Timeline,
-  begins: Timeline,
+  target: Timeline,
 ): Promise<{ readonly undo: () => Promise<void> } | { readonly refusal: string }> {
-  if (begins <= own) return { refusal: `it is on timeline ${own} and cannot begin timeline ${begins}` }
-  if (begins - own > MOST_PASSED_OVER) return { refusal: `timeline ${begins} is too far from its own, ${own}` }
+  if (target <= own) return { refusal: `it is on timeline ${own} and cannot begin timeline ${target}` }
+  if (target - own > MOST_PASSED_OVER) return { refusal: `timeline ${target} is too far from its own, ${own}` }
   const directory = walFolder(dataDir)
   const written: string[] = []
-  for (let number = own + 1; number < begins; number++) {
+  for (let number = own + 1; number < target; number++) {
     const path = join(directory, `${timelineHex(number as Timeline)}.history`)
     if (await exists(path)) continue
     await replaceFile(path, MARK, (await dataDirectoryModes(dataDir)).file)

@@ -42,7 +42,7 @@ export function serverReader(config: () => Config, clock: Clock): ServerReader {
     application_name: 'Matriarch observer',
     options: optionsFor(2000),
   })
-  const kept = plain.connection(keywords)
+  const mainConnection = plain.connection(keywords)
   // The checkup's own session options are replaced, because they set a parameter that only a superuser may set.
   const connector: SqlConnector = {
     connection: (given) =>
@@ -50,13 +50,15 @@ export function serverReader(config: () => Config, clock: Clock): ServerReader {
   }
   return {
     async connect(signal) {
-      const failure = await kept.open(budgetOf(clock, LIMIT_MS, signal))
+      const failure = await mainConnection.open(budgetOf(clock, LIMIT_MS, signal))
       if (failure === null || failure.kind === 'rows') return null
       return { reason: failureText(failure), isDown: failure.kind === 'unreachable' && failure.noListener === true }
     },
     async look(signal) {
       const [at, budget] = [clock.now(), budgetOf(clock, LIMIT_MS, signal)]
-      const outcome = (await kept.open(budget)) ?? (await kept.query(observationQuery(kept.serverVersion), [], budget))
+      const outcome =
+        (await mainConnection.open(budget)) ??
+        (await mainConnection.query(observationQuery(mainConnection.serverVersion), [], budget))
       if (outcome.kind !== 'rows') return { kind: 'unreachable', reason: failureText(outcome) }
       const observation = readObservation(outcome.rows[0] ?? {}, at, { sessions: 0, transactions: 0 })
       return observation
@@ -64,7 +66,11 @@ export function serverReader(config: () => Config, clock: Clock): ServerReader {
         : { kind: 'unreachable', reason: 'the answer of the server cannot be understood' }
     },
     async commitSettings(signal) {
-      const outcome = await kept.query(commitSettingsQuery(FILE_SETTINGS), [], budgetOf(clock, LIMIT_MS, signal))
+      const outcome = await mainConnection.query(
+        commitSettingsQuery(FILE_SETTINGS),
+        [],
+        budgetOf(clock, LIMIT_MS, signal),
+      )
       return outcome.kind === 'rows' ? readCommitSettings(outcome.rows[0]) : null
     },
     async sessions(signal) {
@@ -81,9 +87,11 @@ export function serverReader(config: () => Config, clock: Clock): ServerReader {
       return typeof outcome === 'string' ? outcome : outcome.found
     },
     async latentFaults(settings, signal) {
-      const later = await latentFaults(config(), (sql) => kept.query(sql, [], budgetOf(clock, LIMIT_MS, signal)))
-      return [...(await firstStartFaults(config(), settings)), ...later]
+      const faults = await latentFaults(config(), (sql) =>
+        mainConnection.query(sql, [], budgetOf(clock, LIMIT_MS, signal)),
+      )
+      return [...(await firstStartFaults(config(), settings)), ...faults]
     },
-    close: () => kept.close(),
+    close: () => mainConnection.close(),
   }
 }

@@ -4,7 +4,7 @@ import type { Context } from '../context.ts'
 import { isSameProcessAlive, type ProcessIdentity } from './process-table.ts'
 
 const SIGKILL_BIT = 1n << 8n
-const LOOK_MS = 100
+const POLL_MS = 100
 /** A process with much memory takes a moment to exit. */
 const REPORT_AFTER_MS = 1000
 
@@ -46,7 +46,7 @@ export class KilledProcesses {
 
   /** @returns whether all were gone before the signal aborted */
   async waitForEnd(signal: AbortSignal): Promise<boolean> {
-    while (this.remain && !signal.aborted) await this.#context.clock.sleep(LOOK_MS, signal)
+    while (this.remain && !signal.aborted) await this.#context.clock.sleep(POLL_MS, signal)
     if (this.remain) return false
     this.#known = []
     return true

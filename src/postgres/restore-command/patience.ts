@@ -7,6 +7,7 @@
  */
 import type { ArchiveNeed } from '../../ports/archive-watch.ts'
 
+/** The state that is carried from one sample of `restore_command` to the next. */
 export interface Patience {
   /** The time spent in calls of restore_command since the archive last delivered WAL, or since the calls last paused. */
   readonly waitedMs: number
@@ -18,6 +19,7 @@ export interface Patience {
   readonly skip: { readonly forMs: number; readonly limitMs: number } | null
 }
 
+/** The initial state: the archive is in use, and none of its time limit is spent. */
 export const FULL_PATIENCE: Patience = { waitedMs: 0, quietMs: 0, vainSkips: 0, skip: null }
 
 export interface RestoreSample {
@@ -30,7 +32,9 @@ export interface RestoreSample {
   readonly need: ArchiveNeed
   /** `restore_command_timeout`; 0: no limit. */
   readonly timeoutMs: number
+  /** A call of `restore_command` is running. */
   readonly isCalling: boolean
+  /** The archive has delivered WAL since the previous sample. */
   readonly hasDelivered: boolean
   /** Replay has reached another segment. */
   readonly hasReplayed: boolean
@@ -44,10 +48,12 @@ export interface RestoreSample {
  * the skip lasts until that has ended.
  */
 export const SKIP_MS = 15_000
+/** Once no call has run for this long, the time that earlier calls have taken no longer counts. */
 const QUIET_RESET_MS = 1000
 /** The archive gets this multiple of `restore_command_timeout` if it may be the only source of needed WAL. */
 export const MISSING_WAL_FACTOR = 10
 
+/** How long `restore_command` may run without delivering WAL. The more the standby depends on the archive, the longer it is. */
 export function limitMs({ vainSkips }: Patience, { need, timeoutMs }: RestoreSample): number {
   if (need === 'only source' || timeoutMs <= 0) return Number.POSITIVE_INFINITY
   if (need === 'missing WAL') return timeoutMs * MISSING_WAL_FACTOR

@@ -21,6 +21,7 @@ const IN_USE: StartVerdict = { step: 'leave', because: 'a program is still writi
 
 type GuardContext = Pick<Context, 'config' | 'note' | 'clock' | 'log' | 'problems'>
 
+/** The kind of interrupted work. `setup` is a bootstrap that has created the database, but has not finished its roles and `post_bootstrap`. */
 function markedWork({ work }: Marker): MarkedWork {
   return work.kind === 'copy' && work.awaitsSetup ? 'setup' : work.kind
 }
@@ -35,9 +36,9 @@ export class StartGuard implements UnfinishedData {
   readonly bootstrap: BootstrapMarker
   readonly #context: GuardContext
   readonly #server: Pick<WatchedServer, 'isAlive'>
-  /** The last look found a running server and no marker. No copy or rewind begins while a server runs, so the disk need not be asked again. */
+  /** The last check found a running server and no marker. No copy or rewind begins while a server runs, so the marker need not be read again. */
   #runsUnmarked = false
-  #hasEndedOrphans = false
+  #areOrphansGone = false
   #isReported = false
 
   constructor(context: GuardContext, server: Pick<WatchedServer, 'isAlive'>) {
@@ -69,9 +70,9 @@ export class StartGuard implements UnfinishedData {
     const replacements = this.#server.isAlive() ? 'hands off' : available
     // Tools that work on the data directory are not killed in a pause. Without a leader they are killed only the first time, because one that appears
     // later may be a DBA's restore.
-    if (replacements === 'leader' || (replacements !== 'hands off' && !this.#hasEndedOrphans)) await this.#endOrphans()
+    if (replacements === 'leader' || (replacements !== 'hands off' && !this.#areOrphansGone)) await this.#killOrphans()
     const isInUse = orphanedTools(this.#dataDir).length > 0
-    const { step, because } = isInUse ? IN_USE : await this.#carryOut(marker, replacements, false)
+    const { step, because } = isInUse ? IN_USE : await this.#applyVerdict(marker, replacements, false)
     const work = markedWork(marker)
     if (step !== 'leave' || (this.#server.isAlive() && work !== 'setup')) return null
     await this.#report(marker, because)
@@ -91,8 +92,8 @@ export class StartGuard implements UnfinishedData {
   async tidyUp(): Promise<void> {
     const marker = await this.#marker()
     if (!marker) return
-    await this.#endOrphans()
-    await this.#carryOut(marker, 'hands off', false)
+    await this.#killOrphans()
+    await this.#applyVerdict(marker, 'hands off', false)
   }
 
   async isHalfRewound(): Promise<boolean> {
@@ -133,8 +134,8 @@ export class StartGuard implements UnfinishedData {
   async startForbidden(following: boolean): Promise<string | null> {
     const marker = await this.#marker()
     if (!marker || this.bootstrap.isSettingUp) return null
-    await this.#endOrphans()
-    const { step, because } = await this.#carryOut(marker, following ? 'leader' : 'hands off', true)
+    await this.#killOrphans()
+    const { step, because } = await this.#applyVerdict(marker, following ? 'leader' : 'hands off', true)
     if (step === 'forget the marker') return null
     if (step === 'leave' || step === 'rewind again') await this.#report(marker, because)
     const refusal = `${this.#dataDir} was not started: ${because}`
@@ -143,16 +144,20 @@ export class StartGuard implements UnfinishedData {
 
   async #marker(): Promise<Marker | null> {
     const marker = await this.#context.note().marker()
-    if (!marker) this.#endRefusal()
+    if (!marker) this.#clearProblem()
     return marker
   }
 
-  #endRefusal(): void {
+  #clearProblem(): void {
     if (this.#isReported) this.#context.problems.report('cannot_start', null)
     this.#isReported = false
   }
 
-  async #carryOut(marker: Marker, replacements: Replacements, isStartAsked: boolean): Promise<StartVerdict> {
+  /**
+   * Gets the verdict for the marked data and executes it. Unless the step is `leave` or `rewind again`, the marker is removed at the end. Before data
+   * are deleted or moved, `confirm` proves that the marker is writable, because a marker that stayed would condemn the next copy too.
+   */
+  async #applyVerdict(marker: Marker, replacements: Replacements, isStartAsked: boolean): Promise<StartVerdict> {
     const { log, note } = this.#context
     const { work } = marker
     const found = await examineMarked(this.#dataDir, marker, this.#server.isAlive())
@@ -173,7 +178,7 @@ export class StartGuard implements UnfinishedData {
       if (work.kind === 'copy' && replacements === 'leader') await emptyPlaces(work.places ?? [], log)
     }
     await note().remove()
-    this.#endRefusal()
+    this.#clearProblem()
     return verdict
   }
 
@@ -189,25 +194,27 @@ export class StartGuard implements UnfinishedData {
 
   async #report(marker: Marker, because: string): Promise<void> {
     const { log, problems } = this.#context
-    const words = marker.paths.map((path) => (/^[\w./-]+$/.test(path) ? path : `'${path.replaceAll("'", `'"'"'`)}'`))
+    const quotedPaths = marker.paths.map((path) =>
+      /^[\w./-]+$/.test(path) ? path : `'${path.replaceAll("'", `'"'"'`)}'`,
+    )
     const remedy =
       markedWork(marker) === 'setup'
         ? 'For a new attempt, move its files away. To use them without that setup'
         : 'It needs a leader. Only if you have restored other data there'
     const explanation = `The data directory is not started: ${because}. ${remedy}`
-    const text = `${explanation}, run: rm ${words.join(' ')}`
+    const text = `${explanation}, run: rm ${quotedPaths.join(' ')}`
     this.#isReported = true
     const shown = text.length <= SHOWN_MAX ? text : `${explanation}, run the command in the agent's log`
     if (problems.report('cannot_start', shown)) log.error(text)
   }
 
-  async #endOrphans(): Promise<void> {
+  async #killOrphans(): Promise<void> {
     const { clock, log } = this.#context
     const deadline = clock.now() + ORPHAN_LIMIT_MS
     for (;;) {
       const orphans = orphanedTools(this.#dataDir)
-      this.#hasEndedOrphans = orphans.length === 0
-      if (this.#hasEndedOrphans) return
+      this.#areOrphansGone = orphans.length === 0
+      if (this.#areOrphansGone) return
       for (const pid of orphans) {
         log.warning(`Ending process ${pid}, which an earlier agent left working on ${this.#dataDir}`)
         signalProcess(pid, 'SIGKILL')

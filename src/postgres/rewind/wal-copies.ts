@@ -78,7 +78,7 @@ export class WalCopies {
   }
 
   /**
-   * Copies segments out of `pg_wal`, oldest first. @param onSaved is told of each one that is safe
+   * Copies segments out of `pg_wal`, oldest first. @param onSaved is called for each one once its `.ready` mark is written
    * @throws where there is no room for all, or one cannot be copied
    */
   async save(names: readonly string[], signal: AbortSignal, onSaved: (name: string) => unknown): Promise<void> {
@@ -95,18 +95,18 @@ export class WalCopies {
         await copyDurably(join(wal, name), `${copy}.new`, signal)
         // A running server renames a segment before it recycles it. So the copy is intact only if the segment still has its name.
         await ((await exists(join(wal, name))) ? rename(`${copy}.new`, copy) : rm(`${copy}.new`))
-        await this.#mark(folder, name)
+        await this.#writeReadyMark(folder, name)
       }
       await onSaved(name)
     }
   }
 
-  /** Notes segments that this member cannot give to the archive. */
+  /** Writes a `.ready` mark without a copy for segments that this member does not have. They are reported until they appear in the archive. */
   async noteMissing(names: readonly string[]): Promise<void> {
-    for (const name of names) await this.#mark(await this.#makeFolder(), name)
+    for (const name of names) await this.#writeReadyMark(await this.#makeFolder(), name)
   }
 
-  async #mark(folder: string, name: string): Promise<void> {
+  async #writeReadyMark(folder: string, name: string): Promise<void> {
     await syncDirectory(folder)
     await writeFile(markOf(folder, name, 'ready'), '')
     await syncDirectory(join(folder, 'archive_status'))
@@ -120,7 +120,7 @@ export class WalCopies {
     this.#isArchiving = true
     for (let pauseMs = FIRST_PAUSE_MS; !server.watchSignal.aborted; pauseMs = Math.min(2 * pauseMs, LONGEST_PAUSE_MS)) {
       this.#isPassRequested = false
-      const isDone = await this.#pass(server.watchSignal).catch((error: unknown) => {
+      const isDone = await this.#archiveOnce(server.watchSignal).catch((error: unknown) => {
         log.warning(`The saved WAL cannot be archived: ${errorText(error)}`)
         return false
       })
@@ -131,29 +131,29 @@ export class WalCopies {
   }
 
   /** @returns whether nothing is left */
-  async #pass(signal: AbortSignal): Promise<boolean> {
+  async #archiveOnce(signal: AbortSignal): Promise<boolean> {
     const { clock, config } = this.#parts
     const folder = await this.#folder()
     // There is no folder while the data directory is being made anew, because the folder's name needs the system identifier.
     if (folder === null) return !(await exists(config().divergedWal.dir))
     const names = await readySegments(folder)
-    const over = new AbortController()
+    const passEnded = new AbortController()
     try {
       if (names.length === 0) return true
       void clock
-        .sleep(REPORT_AFTER_MS, over.signal)
-        .then(() => (over.signal.aborted ? undefined : this.#reportRemaining(folder)))
+        .sleep(REPORT_AFTER_MS, passEnded.signal)
+        .then(() => (passEnded.signal.aborted ? undefined : this.#reportRemaining(folder)))
       await checkOwnFolder(folder, 'write')
       const command = await archiveCommand(this.#parts, signal)
       let failures = 0
       for (const name of names) {
         const isCopy = await exists(join(folder, name))
-        if (await this.#deliver(isCopy ? command : null, folder, name, signal)) continue
+        if (await this.#archiveOrFind(isCopy ? command : null, folder, name, signal)) continue
         if (isCopy && ++failures >= FAILURES_IN_ONE_PASS) break
       }
       return (await readySegments(folder)).length === 0
     } finally {
-      over.abort()
+      passEnded.abort()
       await this.#reportRemaining(folder)
     }
   }
@@ -165,7 +165,7 @@ export class WalCopies {
   }
 
   /** @param command `null`: the segment is not archived, only looked for in the archive */
-  async #deliver(command: string | null, folder: string, name: string, signal: AbortSignal): Promise<boolean> {
+  async #archiveOrFind(command: string | null, folder: string, name: string, signal: AbortSignal): Promise<boolean> {
     const { clock, log } = this.#parts
     const failure =
       command &&
@@ -187,9 +187,9 @@ export class WalCopies {
     const command = this.#parts.server.state === 'running' ? this.restoreCommand : null
     if (command === null) return false
     const copy = join(folder, name)
-    const fits = async (path: string): Promise<boolean> =>
+    const matchesCopy = async (path: string): Promise<boolean> =>
       !(await exists(copy)) || (await digest(path)) === (await digest(copy))
-    const fetched = await fetchFromArchive(this.#parts, { command, name }, fits, signal)
+    const fetched = await fetchFromArchive(this.#parts, { command, name }, matchesCopy, signal)
     return fetched.kind === 'delivered' && fetched.value
   }
 }

@@ -13,20 +13,23 @@ const READ = "SELECT pg_catalog.pg_read_binary_file('pg_wal/' || $1, $2, $3, fal
 const CHUNK_BYTES = 1024 * 1024
 const ANSWER_LIMIT_MS = 3000
 
-/** Fetches WAL that a slot copy needs and that this standby lacks, because the WAL of a new or rewound standby begins at its own checkpoint. */
+/**
+ * A logical slot that is copied from the primary needs the WAL from its `restart_lsn` on, but the WAL of a new or rewound standby begins at its own
+ * checkpoint. This class reads the missing segments from the primary with SQL, and moves them into `pg_wal` while the standby is down.
+ */
 export class OlderWal {
   readonly #dataDir: string
   readonly #segmentBytes: number
   readonly #wal: string
   /** The directory in which fetched segments wait. In pg_wal the running server would remove them before the slot exists to retain them. */
-  readonly #aside: string
+  readonly #stagingDir: string
   #fetched: WalRange | null = null
 
   constructor(dataDir: string, segmentBytes: number) {
     this.#dataDir = dataDir
     this.#segmentBytes = segmentBytes
     this.#wal = join(dataDir, 'pg_wal')
-    this.#aside = join(this.#wal, 'matriarch_slot_wal')
+    this.#stagingDir = join(this.#wal, 'matriarch_slot_wal')
   }
 
   /** Where pg_wal begins. */
@@ -43,17 +46,17 @@ export class OlderWal {
     }
     const modes = await dataDirectoryModes(this.#dataDir)
     await this.discard()
-    await mkdir(this.#aside, { mode: modes.directory })
+    await mkdir(this.#stagingDir, { mode: modes.directory })
     const listed = (await ask(LIST, [])).map((row) => textColumn(row, 'name'))
     for (const name of walFilesIn(listed, range, this.#segmentBytes)) {
-      const file = await open(join(this.#aside, name), 'wx', modes.file)
+      const file = await open(join(this.#stagingDir, name), 'wx', modes.file)
       try {
         for (let offset = 0; offset < this.#segmentBytes; offset += CHUNK_BYTES) {
           const bytes = (await ask(READ, [name, offset, CHUNK_BYTES]))[0]?.['bytes']
           if (!(bytes instanceof Uint8Array) || bytes.length !== CHUNK_BYTES) throw new Error(`${name} is incomplete`)
-          await onFile(this.#aside, file.appendFile(bytes))
+          await onFile(this.#stagingDir, file.appendFile(bytes))
         }
-        await onFile(this.#aside, file.sync())
+        await onFile(this.#stagingDir, file.sync())
       } finally {
         await file.close()
       }
@@ -67,16 +70,16 @@ export class OlderWal {
     if (this.#fetched === null || this.#fetched.to !== (await this.oldest())) return
     const { file: mode } = await dataDirectoryModes(this.#dataDir)
     const position = (name: string): string => name.slice(8)
-    const names = await readdir(this.#aside)
+    const names = await readdir(this.#stagingDir)
     for (const name of names.sort((a, b) => position(b).localeCompare(position(a)))) {
       // The segment is marked as archived: archiving it is the primary's job, and many archive commands fail for a file that exists.
       await writeFile(join(this.#wal, 'archive_status', `${name}.done`), '', { mode })
-      await rename(join(this.#aside, name), join(this.#wal, name))
+      await rename(join(this.#stagingDir, name), join(this.#wal, name))
     }
     await syncDirectory(this.#wal)
   }
 
   discard(): Promise<void> {
-    return rm(this.#aside, { recursive: true, force: true })
+    return rm(this.#stagingDir, { recursive: true, force: true })
   }
 }

@@ -103,6 +103,7 @@ async function readToEnd(
   return signal.aborted ? null : { wal, reader, runs, end, beyond }
 }
 
+/** Reads the local WAL with pg_waldump, one run at a time. A run is a series of consecutive segments of one timeline. */
 class WalReader {
   readonly #commands: Commands
   readonly #wal: LocalWal
@@ -114,7 +115,7 @@ class WalReader {
     this.#signal = signal
   }
 
-  /** @returns `null`: pg_waldump failed for another reason than the WAL */
+  /** Where the unbroken WAL that begins at `from` ends. Returns `null` if pg_waldump failed for another reason than the WAL. */
   async endOf(runs: readonly SegmentRun[], from: Lsn, filter: RecordFilter): Promise<Lsn | null> {
     let end = from
     for (const [i, run] of runs.entries()) {

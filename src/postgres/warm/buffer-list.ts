@@ -26,7 +26,7 @@ const RETRY_MS = 300_000
 const FEW_BUFFERS = 256
 const UNDEFINED_FILE = '58P01'
 
-const ALLOCATED = `SELECT pg_catalog.pg_stat_get_buf_alloc() AS buffers, pg_catalog.pg_postmaster_start_time()::text AS started`
+const BUFFER_ALLOCATIONS = `SELECT pg_catalog.pg_stat_get_buf_alloc() AS buffers, pg_catalog.pg_postmaster_start_time()::text AS started`
 
 interface Scan {
   readonly list: HotList
@@ -54,7 +54,8 @@ export class BufferList {
   /** @param isUrgent a switchover waits for the list */
   get(isUrgent: boolean, signal: AbortSignal): Promise<HotList> {
     const last = this.#last
-    if (last && elapsedMs(last.at, this.#clock.now()) < keptMs(last, isUrgent)) return Promise.resolve(last.list)
+    if (last && elapsedMs(last.at, this.#clock.now()) < cacheLifetimeMs(last, isUrgent))
+      return Promise.resolve(last.list)
     this.#running ??= this.#renew(signal).finally(() => {
       this.#running = null
     })
@@ -66,7 +67,7 @@ export class BufferList {
   }
 
   async #renew(signal: AbortSignal): Promise<HotList> {
-    const counted = await this.#sql.query(ALLOCATED, [], signal)
+    const counted = await this.#sql.query(BUFFER_ALLOCATIONS, [], signal)
     if (counted.kind !== 'rows') return { kind: 'failed', reason: failureText(counted) }
     const [row = {}] = counted.rows
     const [buffers, started] = [Number(row['buffers']), textColumn(row, 'started')]
@@ -87,7 +88,7 @@ export class BufferList {
   }
 }
 
-function keptMs({ list, tookMs }: Scan, isUrgent: boolean): number {
+function cacheLifetimeMs({ list, tookMs }: Scan, isUrgent: boolean): number {
   if (list.kind === 'failed') return Math.max(RETRY_MS, COST_FACTOR * tookMs)
   // Before a switchover the list is renewed sooner, unless the scan is so slow that it would use up the time that the candidate has for reading
   // the blocks.

@@ -1,4 +1,7 @@
-/* Each kind of message has one receiver, which also decides what the sender's term means for that kind. */
+/**
+ * Dispatches each incoming Raft message to the receiver for its kind. The receiver also handles the sender's term, mostly with `joinTerm`, which
+ * adopts a later term and returns `false` for an outdated one. A `Feed` is the leader's replication state for one follower.
+ */
 import { campaign, onPreVote, onPreVoteAnswer, onVote, onVoteAnswer } from './election.ts'
 import type { Feed } from './feed.ts'
 import { onAppend, onHeartbeat, onSnapshot } from './following.ts'
@@ -21,9 +24,11 @@ const RECEIVERS: { readonly [K in MessageKind]: Receiver<K> } = {
   'append-accepted': fromFollower(onAccepted),
   'append-rejected': fromFollower(onRejected),
   'heartbeat-answer': fromFollower(onHeartbeatAnswer),
+  // The leader transfers its leadership by asking this follower to start an election at once.
   'campaign-now': (state, message) => {
     if (joinTerm(state, message) && state.role === 'follower' && message.from === state.leader) campaign(state, true)
   },
+  // A follower asks the leader which log index a linearizable read has to wait for. Any other member answers `null`.
   'read-index': (state, message) => {
     if (joinTerm(state, message) && state.role === 'leader') leadRead(state, message.from, message.body.read)
     else answerRead(state, message.from, message.body.read, null)
@@ -38,11 +43,12 @@ export function receive<K extends MessageKind>(state: State, message: Message<K>
   RECEIVERS[kind](state, message)
 }
 
+/** Wraps the handler of a leader's message. Unless the sender's term is outdated, this member follows the sender and sends the handler's answer. */
 function fromLeader<K extends MessageKind>(answer: (log: RaftLog, message: Message<K>) => Body): Receiver<K> {
   return (state, message) => {
     const { from } = message
     if (!joinTerm(state, message)) {
-      // This answer tells a former leader the later term. Round 0 confirms no read.
+      // The answer carries the current term, which makes the outdated leader step down. Heartbeat round 0 does not count towards confirming a read.
       send(state, from, { kind: 'heartbeat-answer', round: 0 })
       return
     }

@@ -1,3 +1,6 @@
+// How a starting member of the embedded Raft gets into its group: it founds the group, asks to be admitted to an existing one, or waits. Two groups
+// for one cluster would mean two leader locks, so in doubt it waits and reports why. "Partners" are the addresses in `raft.partner_addrs`.
+
 import type { Budget, Clock } from '../../ports/clock.ts'
 import type { Log } from '../../ports/log.ts'
 import { LEADERLESS } from '../core/leaderless.ts'
@@ -12,7 +15,7 @@ import { folderName } from './options.ts'
 import { areOfDifferentGroups } from './outsiders.ts'
 import { type MembershipReport, membershipReport, parseMembershipReport, type Request } from './requests.ts'
 
-/** A member has arrived once it is a voter and has a leader. Until then `reason` says what it waits for. */
+/** The progress of joining. `arrived` means that this member is a voter and has a leader. Until then `reason` says what it waits for. */
 export type Arrival = { readonly kind: 'arrived' } | { readonly kind: 'on the way'; readonly reason: string }
 
 interface JoiningDeps {
@@ -38,7 +41,7 @@ interface Answers {
 const ROUND_MS = 300
 const ANSWER_MS = 1000
 /** A voter waits this many rounds for a leader before it asks the other members. */
-const PATIENCE_ROUNDS = 10
+const ROUNDS_BEFORE_ASKING = 10
 
 /**
  * Finds the group for a member without data. If any other member knows of a group, this one asks to be admitted there. If a majority of the
@@ -97,25 +100,25 @@ export class Joining {
     const { driver, id } = this.#deps
     const { raft } = driver.replica
     const { voters, learners } = raft.log.membership
-    const isFresh = voters.length + learners.length === 0
+    const hasNoMembership = voters.length + learners.length === 0
     const dismissal = this.#deps.dismissal()
     if (dismissal !== null) {
       // This member stays out, but still contacts the others now and then. That tells the group which has replaced its group that it is running
       // again.
-      if (round % PATIENCE_ROUNDS === 0) await this.#ask(signal)
+      if (round % ROUNDS_BEFORE_ASKING === 0) await this.#askMemberships(signal)
       return `raft: ${dismissal}`
     }
     if (voters.includes(id) && raft.leader !== null) return null
     if (driver.failure !== null) return driver.failure
-    if (voters.includes(id) && round % PATIENCE_ROUNDS !== PATIENCE_ROUNDS - 1)
+    if (voters.includes(id) && round % ROUNDS_BEFORE_ASKING !== ROUNDS_BEFORE_ASKING - 1)
       return round > 0 && this.#arrival.kind === 'on the way' ? this.#arrival.reason : LEADERLESS.leader
-    const { reports, foreign } = await this.#ask(signal)
+    const { reports, foreign } = await this.#askMemberships(signal)
     const group = reports.find((report) => report.voters.length > 0 && report.leader !== null)
     if (group) return this.#join(group, signal)
     if (foreign.length > 0) return otherGroupText(id, foreign)
     const withLog = reports.filter((report) => report.voters.length > 0)
     if (withLog.length > 0) return LEADERLESS.group(addressesOf(withLog))
-    if (!isFresh) return LEADERLESS.majority
+    if (!hasNoMembership) return LEADERLESS.majority
     // The snapshot of a member that has founded the group may have arrived while this member was asking the others.
     return raft.log.lastIndex > 0 ? LEADERLESS.leader : this.#foundGroup(reports)
   }
@@ -123,7 +126,7 @@ export class Joining {
   /** Asks the others why no leader is heard. This member may have been removed, and would not be told so unasked. */
   async explainSilence(signal: AbortSignal): Promise<void> {
     const { id, log } = this.#deps
-    const answers = await this.#ask(signal)
+    const answers = await this.#askMemberships(signal)
     const reason = this.#deps.dismissal() ?? whyNoLeaderIsHeard(id, answers)
     if (reason !== null && reason !== this.#leaderlessCause) log.warning(reason)
     this.#leaderlessCause = reason
@@ -136,7 +139,7 @@ export class Joining {
   }
 
   /** @returns one report for each other member, even if several configured addresses lead to it */
-  async #ask(signal: AbortSignal): Promise<Answers> {
+  async #askMemberships(signal: AbortSignal): Promise<Answers> {
     const { clock, call, id, driver, partners } = this.#deps
     const { voters, learners } = driver.replica.raft.log.membership
     const addresses = new Set([...partners, ...[...voters, ...learners].map(addressOf)])
@@ -177,9 +180,9 @@ export class Joining {
     const { id, partners, driver, log, newGroup } = this.#deps
     const self = addressOf(id)
     const configured = [...new Set([self, ...partners])].sort()
-    const fresh = reports.filter((report) => configured.includes(addressOf(report.id)))
+    const emptyMembers = reports.filter((report) => configured.includes(addressOf(report.id)))
     const needed = majority(configured.length)
-    if (fresh.length + 1 < needed) {
+    if (emptyMembers.length + 1 < needed) {
       const missing = `raft: to found the group, ${needed} of ${configured.join(', ')} must be there`
       const [alias] = this.#addressesOfSelf
       if (alias === undefined) return missing
@@ -188,8 +191,9 @@ export class Joining {
     const [founder] = configured
     if (founder !== self)
       return `raft: waiting for ${founder} to found the group. If that host is lost, take it out of raft.partner_addrs`
-    const voters = [id, ...fresh.map((report) => report.id)]
+    const voters = [id, ...emptyMembers.map((report) => report.id)]
     log.info(`raft: founding a group of ${voters.map(addressOf).join(', ')}`)
+    // The founder gives itself a first snapshot that lists the voters, as if a leader had sent it, and then starts an election.
     const snapshot = { index: 1, term: 1, membership: { voters, learners: [] }, data: foundingImage(newGroup) }
     driver.step({ from: id, to: id, term: 1, body: { kind: 'snapshot', snapshot } })
     driver.replica.raft.campaign()

@@ -2,11 +2,11 @@ import type { MembershipChange } from '../core/membership.ts'
 import { type Membership, type NodeId, nodeId } from '../core/types.ts'
 
 /**
- * A node ID joins the address with `life`, which is random for each new data directory. A member that comes back with an empty disk has
+ * A node ID joins the address with `incarnation`, which is random for each new data directory. A member that comes back with an empty disk has
  * forgotten its votes, so it must count as a new member even at the same address.
  */
-export function makeNodeId(address: string, life: string): NodeId {
-  return nodeId(`${address}#${life}`)
+export function makeNodeId(address: string, incarnation: string): NodeId {
+  return nodeId(`${address}#${incarnation}`)
 }
 
 export function addressOf(id: NodeId): string {

@@ -1,3 +1,5 @@
+// The network layer of the embedded Raft: it listens for peers, keeps a connection to each, and routes Raft messages and requests over them.
+
 import { createConnection, createServer, type Server, type Socket } from 'node:net'
 import type { JsonObject } from '../../cluster/text/json.ts'
 import { elapsedMs, type Instant } from '../../cluster/time.ts'
@@ -53,7 +55,7 @@ export class Mesh {
   readonly #incoming = new Map<Link, Instant>()
   /** The requests that wait for their answers, by their number. */
   readonly #waiting = new Map<number, { readonly link: Link; readonly done: (outcome: CallOutcome) => void }>()
-  readonly #complaints: Complaints
+  readonly #problemLog: Complaints
   readonly #unauthenticated = new Strangers()
   #nextCall = 1
   #server: Server | null = null
@@ -62,7 +64,7 @@ export class Mesh {
 
   constructor(options: MeshOptions) {
     this.#options = options
-    this.#complaints = new Complaints(options.clock, options.log)
+    this.#problemLog = new Complaints(options.clock, options.log)
     const { tls } = options
     this.#tlsListener =
       tls &&
@@ -187,10 +189,10 @@ export class Mesh {
       onText: (link, text) => this.#onText(link, text),
       onLost: (link, reason) => {
         this.#failCallsOn(link, reason)
-        if (!this.#isClosed) this.#complaints.note(address, `raft: no connection to ${address}: ${reason}`, ABSENCE_MS)
+        if (!this.#isClosed) this.#problemLog.note(address, `raft: no connection to ${address}: ${reason}`, ABSENCE_MS)
         onLost(address)
       },
-      onReady: () => this.#complaints.over(address, `raft: connected to ${address}`),
+      onReady: () => this.#problemLog.over(address, `raft: connected to ${address}`),
     })
     this.#callers.set(address, caller)
     return caller
@@ -222,7 +224,7 @@ export class Mesh {
   }
 
   #refused(from: string, reason: string): void {
-    if (!this.#isClosed) this.#complaints.note(`from ${from}`, `raft: refused ${from}: ${reason}`)
+    if (!this.#isClosed) this.#problemLog.note(`from ${from}`, `raft: refused ${from}: ${reason}`)
   }
 
   #onText(link: Link, text: string): void {

@@ -91,11 +91,11 @@ export async function checkFiles(
   if (!files) return []
   if (!files.includesOurs)
     return [{ severity: 'error', text: `clients will not follow the primary: ${main} lacks "%include ${include}"` }]
-  const led = Object.keys({ ...databases, ...readers })
+  const routed = Object.keys({ ...databases, ...readers })
   return files.databases
-    .filter(({ name }) => led.includes(name) || led.includes('*'))
+    .filter(({ name }) => routed.includes(name) || routed.includes('*'))
     .map(({ name, file }) => ({
-      severity: led.includes(name) ? 'error' : 'warning',
+      severity: routed.includes(name) ? 'error' : 'warning',
       text: `${file} has its own entry for the database ${name}, which does not follow the primary: remove it`,
     }))
 }
@@ -111,15 +111,15 @@ export async function checkPooler(
   try {
     const console = await Console.open(pooler.socket)
     try {
-      const places = await placesOfWriters(console, pooler)
+      const addresses = await placesOfWriters(console, pooler)
       const rows = await console.ask('SHOW CONFIG')
       const settings = [
         ...(await checkFiles(setting(rows, 'conffile') ?? '', pooler)),
         ...checkSettings(rows),
         ...(pooler.lookup ? await checkLookup(pooler.socket, pooler.lookup, rows) : []),
       ]
-      if (!primary || places.length === 0 || places.includes(`${primary.host}:${primary.port}`)) return settings
-      const text = `clients are led to ${places.join(', ')}, but ${primary.member} (${primary.host}:${primary.port}) is the primary: does the router run?`
+      if (!primary || addresses.length === 0 || addresses.includes(`${primary.host}:${primary.port}`)) return settings
+      const text = `clients are led to ${addresses.join(', ')}, but ${primary.member} (${primary.host}:${primary.port}) is the primary: does the router run?`
       return [{ severity: 'error', text }, ...settings]
     } finally {
       console.close()

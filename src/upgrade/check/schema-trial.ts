@@ -1,3 +1,6 @@
+// The part of the check before a major upgrade that restores the cluster's schema into a temporary server of the new version. It finds incompatible
+// objects while the cluster still runs, rather than in the middle of pg_upgrade.
+
 import { rm } from 'node:fs/promises'
 import { join } from 'node:path'
 import { securityVariables } from '../../cluster/connections/libpq-security.ts'
@@ -28,7 +31,7 @@ const STEP_LIMIT_MS = 600_000
 /** Matches the line with the error. The last line would not do, because PostgreSQL's programs print a hint after their error. */
 const REASON_AT = /\b(?:ERROR|FATAL)\b|: error: /
 /** These errors may be due to the folder or the time limit of the trial restore itself, and do not show that the upgrade would fail. */
-const OF_THE_TRIAL =
+const ENVIRONMENT_ERROR =
   /No space left|quota exceeded|Read-only file system|could not create directory|^cancelled|^no answer within/
 const ERRORS_MAX = 5
 const MESSAGE_MAX = 200
@@ -71,7 +74,7 @@ export async function trySchema(
   return withSocketFolder(async (socketDir) => {
     const dataDir = join(workDir ?? socketDir, 'trial')
     const place = { binDir, dataDir, socketDir, port: PORT, logFile: join(socketDir, 'log') }
-    const own = ['-h', socketDir, '-p', PORT, '-U', TRIAL_USER, '-w']
+    const trialServerArgs = ['-h', socketDir, '-p', PORT, '-U', TRIAL_USER, '-w']
     const run = (program: string, ...args: readonly string[]): Promise<ToolOutcome> =>
       runTool([join(binDir, program), ...args], {
         limitMs: STEP_LIMIT_MS,
@@ -79,42 +82,55 @@ export async function trySchema(
         env: { LC_ALL: 'C' },
         reasonAt: REASON_AT,
       })
-    const made = await run('initdb', '-D', dataDir, '-U', TRIAL_USER, '-A', 'trust', '-N', '-E', 'UTF8', '--locale=C')
-    if (made.kind === 'failed')
+    const initialized = await run(
+      'initdb',
+      '-D',
+      dataDir,
+      '-U',
+      TRIAL_USER,
+      '-A',
+      'trust',
+      '-N',
+      '-E',
+      'UTF8',
+      '--locale=C',
+    )
+    if (initialized.kind === 'failed')
       return {
         kind: 'impossible',
-        reason: made.reason,
-        ...(!OF_THE_TRIAL.test(made.reason) && { isInitdbBroken: true }),
+        reason: initialized.reason,
+        ...(!ENVIRONMENT_ERROR.test(initialized.reason) && { isInitdbBroken: true }),
       }
     const settings = { ...(await forTemporaryServer(libraries, place, signal)), fsync: 'off', shared_buffers: '32MB' }
     await writeFile(join(dataDir, 'postgresql.auto.conf'), printSettings(settings))
+    // The server runs twice: normally for the roles, and then in binary upgrade mode (`-b`) for the databases. Both runs update `trial`.
     let trial = impossible('cancelled')
-    const refusal =
+    const startFailure =
       (await withPrivateServer(place, signal, async () => {
         // The roles are restored because the schema names them. Errors in the roles themselves say nothing about the upgrade, and are ignored.
-        const roles = await handOver(['pg_dumpall', '--roles-only', '--no-role-passwords'], 'postgres')
+        const roles = await dumpAndRestore(['pg_dumpall', '--roles-only', '--no-role-passwords'], 'postgres')
         if (typeof roles !== 'string') trial = impossible(roles.reason)
         else trial = { kind: 'tried', errors: [], icuVersion: await icuVersion() }
       })) ?? (await withPrivateServer(place, signal, tryDatabases, '-b'))
     await rm(dataDir, { recursive: true, force: true })
-    return refusal === null ? trial : impossible(refusal)
+    return startFailure === null ? trial : impossible(startFailure)
 
     async function icuVersion(): Promise<string | null> {
-      const told = await run('psql', '-XAt', ...own, '-d', 'postgres', '-c', ICU_VERSION)
-      return (told.kind === 'done' && told.output.trim()) || null
+      const result = await run('psql', '-XAt', ...trialServerArgs, '-d', 'postgres', '-c', ICU_VERSION)
+      return (result.kind === 'done' && result.output.trim()) || null
     }
 
     async function tryDatabases(): Promise<void> {
       for (const database of databases) {
         if (trial.kind !== 'tried') return
-        await run('createdb', ...own, 'trial')
+        await run('createdb', ...trialServerArgs, 'trial')
         // The dump keeps the owners, because index expressions run with their privileges.
-        const output = await handOver(['pg_dump', ...DUMP_OPTIONS, '-d', connection(database)], 'trial')
+        const output = await dumpAndRestore(['pg_dump', ...DUMP_OPTIONS, '-d', dbnameArgument(database)], 'trial')
         trial =
           typeof output === 'string'
             ? { ...trial, errors: [...trial.errors, ...messagesIn(output).map((message) => ({ database, message }))] }
             : impossible(`${database}: ${output.reason}`)
-        const dropped = await run('dropdb', ...own, 'trial')
+        const dropped = await run('dropdb', ...trialServerArgs, 'trial')
         if (dropped.kind === 'failed' && trial.kind === 'tried') trial = impossible(dropped.reason)
       }
     }
@@ -123,7 +139,7 @@ export async function trySchema(
      * Dumps from the running cluster, and restores that dump into the server of the new version.
      * @returns the output of the restore
      */
-    async function handOver(
+    async function dumpAndRestore(
       [program = '', ...args]: readonly string[],
       into: string,
     ): Promise<string | { readonly reason: string }> {
@@ -133,17 +149,17 @@ export async function trySchema(
       const env = { ...loginEnvironment(source), PGOPTIONS: DUMP_SESSION }
       const dumped = await runTool(dump, { limitMs: STEP_LIMIT_MS, signal, env })
       if (dumped.kind === 'failed') return dumped
-      const psql = [join(binDir, 'psql'), '-Xq', '-o', '/dev/null', ...own, '-d', into, '-f', file]
+      const psql = [join(binDir, 'psql'), '-Xq', '-o', '/dev/null', ...trialServerArgs, '-d', into, '-f', file]
       // psql goes on after an error and prints it on stderr. That is redirected, because only stdout is kept.
-      const told = await runTool(['sh', '-c', 'exec "$0" "$@" 2>&1', ...psql], { limitMs: STEP_LIMIT_MS, signal })
+      const result = await runTool(['sh', '-c', 'exec "$0" "$@" 2>&1', ...psql], { limitMs: STEP_LIMIT_MS, signal })
       await rm(file, { force: true })
-      return told.kind === 'done' ? told.output : told
+      return result.kind === 'done' ? result.output : result
     }
   })
 }
 
 /** Returns the database name as a quoted `dbname=`, because a bare name could be mistaken for a connection string. */
-function connection(database: string): string {
+function dbnameArgument(database: string): string {
   return `dbname='${database.replaceAll(/[\\']/g, (character) => `\\${character}`)}'`
 }
 

@@ -12,12 +12,12 @@ import { type Installation, missingLibraries } from './target.ts'
 
 export type Settings = Readonly<Record<string, string>>
 
-const SHARED = 'shared_preload_libraries'
+const SHARED_PRELOAD = 'shared_preload_libraries'
 const PLUGINS = 'output_plugin_libraries'
 const LIMIT_MS = 60_000
 
 /** Selects only those settings of extensions that they read when they are loaded, such as cron.database_name. Other settings can hold secrets. */
-const OF_LIBRARIES = `name = '${SHARED}' OR name ~ '[.]' AND context = 'postmaster' AND source <> 'default'`
+const LIBRARY_SETTINGS = `name = '${SHARED_PRELOAD}' OR name ~ '[.]' AND context = 'postmaster' AND source <> 'default'`
 /** pg_upgrade's servers need the cluster's values of these limits. So do the standbys, if the upgrade is aborted and the old version goes on. */
 const LIMITS = `name IN ('max_connections', 'max_locks_per_transaction', 'max_prepared_transactions', 'max_replication_slots',
   'max_wal_senders', 'wal_level', 'wal_log_hints', 'track_commit_timestamp', 'dynamic_shared_memory_type', '${ORIGINS}')`
@@ -28,7 +28,7 @@ const asObject = (pairs: string): string => `SELECT json_object_agg(name, settin
  * Selects the libraries and limits that a temporary server needs, as JSON for `parseSettings`. It adds the setting that permits the output plugins
  * of the existing logical slots, because pg_upgrade recreates those slots.
  */
-export const SERVER_SETTINGS = asObject(`${where(`${OF_LIBRARIES} OR ${LIMITS}`)}
+export const SERVER_SETTINGS = asObject(`${where(`${LIBRARY_SETTINGS} OR ${LIMITS}`)}
   UNION ALL SELECT '${PLUGINS}', string_agg(DISTINCT quote_ident(plugin), ',') FROM pg_catalog.pg_replication_slots HAVING count(plugin) > 0`)
 
 /** @returns `null` if the text is not a result of `SERVER_SETTINGS` */
@@ -41,12 +41,12 @@ export function parseSettings(answer: string): Settings | null {
 
 /** @throws {ServerRefused} */
 export function serverSettings(server: Server): Promise<Settings> {
-  return ask(server, SERVER_SETTINGS)
+  return querySettings(server, SERVER_SETTINGS)
 }
 
 /** What the cluster preloads, and how these libraries are set up. @throws {ServerRefused} */
 export function librarySettings(server: Server): Promise<Settings> {
-  return ask(server, asObject(where(`(${OF_LIBRARIES}) AND source <> 'default'`)))
+  return querySettings(server, asObject(where(`(${LIBRARY_SETTINGS}) AND source <> 'default'`)))
 }
 
 /**
@@ -54,9 +54,9 @@ export function librarySettings(server: Server): Promise<Settings> {
  * @throws {ServerRefused}
  */
 export async function lackedLibraries(server: Server, target: Installation): Promise<readonly string[]> {
-  const lists = await ask(
+  const lists = await querySettings(
     server,
-    asObject(where(`name IN ('${SHARED}', 'session_preload_libraries', 'dynamic_library_path')`)),
+    asObject(where(`name IN ('${SHARED_PRELOAD}', 'session_preload_libraries', 'dynamic_library_path')`)),
   )
   const { dynamic_library_path: path, ...preloaded } = lists
   return path === '$libdir' ? missingLibraries(target, [...new Set(Object.values(preloaded).flatMap(namesIn))]) : []
@@ -73,22 +73,22 @@ export async function forTemporaryServer(
   signal: AbortSignal,
 ): Promise<Settings> {
   const { [ORIGINS]: origins = settings['max_replication_slots'], [PLUGINS]: plugins, ...others } = settings
-  const newer: Record<string, string> = {}
+  const versionDependent: Record<string, string> = {}
   for (const [name, value] of Object.entries({ [ORIGINS]: origins, [PLUGINS]: plugins })) {
     if (value === undefined) continue
     // This only tests whether the version knows the parameter. The data directory need not have a postgresql.conf.
     const argv = [join(binDir, 'postgres'), '-C', name, '-D', dataDir, '--config-file=/dev/null']
-    if ((await runTool(argv, { limitMs: LIMIT_MS, signal })).kind === 'done') newer[name] = value
+    if ((await runTool(argv, { limitMs: LIMIT_MS, signal })).kind === 'done') versionDependent[name] = value
   }
-  const wanted = namesIn(settings[SHARED] ?? '')
+  const wanted = namesIn(settings[SHARED_PRELOAD] ?? '')
   const missing = missingLibraries({ binDir }, wanted)
   const libraries = wanted.filter((name) => !missing.includes(name)).join()
   // The event trigger that refuses DDL during a logical upgrade is restored with the schema. Unless it is bypassed, it refuses what is restored
   // after it, such as the event triggers of an extension.
-  return { ...others, ...newer, [SHARED]: libraries, max_worker_processes: '0', [DDL_SETTING]: 'on' }
+  return { ...others, ...versionDependent, [SHARED_PRELOAD]: libraries, max_worker_processes: '0', [DDL_SETTING]: 'on' }
 }
 
-async function ask(server: Server, sql: string): Promise<Settings> {
+async function querySettings(server: Server, sql: string): Promise<Settings> {
   return parseSettings((await server.rows(MAINTENANCE_DATABASE, sql))[0]?.[0] ?? '') ?? {}
 }
 

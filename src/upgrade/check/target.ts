@@ -32,8 +32,9 @@ export async function findInstallation(
 ): Promise<Installation | readonly string[]> {
   const folders = given === null ? FOLDERS.map((folder) => folder(major)) : [given]
   for (const binDir of folders) {
-    const told = await runTool([join(binDir, 'postgres'), '--version'], { limitMs: LIMIT_MS, signal })
-    const release = told.kind === 'done' ? /\(PostgreSQL\) (\d+(?:\.\d+|[a-z]+\d*))/.exec(told.output)?.[1] : undefined
+    const result = await runTool([join(binDir, 'postgres'), '--version'], { limitMs: LIMIT_MS, signal })
+    const release =
+      result.kind === 'done' ? /\(PostgreSQL\) (\d+(?:\.\d+|[a-z]+\d*))/.exec(result.output)?.[1] : undefined
     if (release !== undefined && Number.parseInt(release, 10) === major) return { binDir, major, release }
   }
   return folders
@@ -64,6 +65,6 @@ export function missingLibraries(
 
 /** Returns the version of this host's glibc, which decides how text sorts, or `null` if the host has another C library. */
 export async function collationVersion(signal: AbortSignal): Promise<string | null> {
-  const told = await runTool(['getconf', 'GNU_LIBC_VERSION'], { limitMs: LIMIT_MS, signal })
-  return told.kind === 'done' ? (/^glibc (\S+)/.exec(told.output)?.[1] ?? null) : null
+  const result = await runTool(['getconf', 'GNU_LIBC_VERSION'], { limitMs: LIMIT_MS, signal })
+  return result.kind === 'done' ? (/^glibc (\S+)/.exec(result.output)?.[1] ?? null) : null
 }

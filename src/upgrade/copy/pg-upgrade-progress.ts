@@ -1,5 +1,5 @@
-// pg_upgrade prints no amounts, and ends the line of a step only when the step is done. So its long steps are measured in the new data
-// directory.
+// Reports the progress of pg_upgrade. That program prints no amounts, and ends the line of a step only when the step is done. So the running step is
+// inferred from the last finished one, and its progress from comparing the new data directory with the old one.
 import { readdir } from 'node:fs/promises'
 import { join } from 'node:path'
 import type { Amount, ReportProgress } from '../../cluster/reports/work-progress.ts'

@@ -15,12 +15,12 @@ export interface Differences {
 /** Compares the definitions of both clusters line by line. Any difference would affect the clients after the cutover. */
 export function differencesOf(
   database: string | null,
-  there: readonly string[],
-  here: readonly string[],
+  publisher: readonly string[],
+  subscriber: readonly string[],
 ): Differences | null {
-  const [known, own] = [new Set(there), new Set(here)]
-  const onlyThere = there.filter((line) => !own.has(line))
-  const onlyHere = here.filter((line) => !known.has(line))
+  const [known, own] = [new Set(publisher), new Set(subscriber)]
+  const onlyThere = publisher.filter((line) => !own.has(line))
+  const onlyHere = subscriber.filter((line) => !known.has(line))
   return onlyThere.length + onlyHere.length === 0 ? null : { database, onlyThere, onlyHere }
 }
 
@@ -41,18 +41,18 @@ export function unmatched(own: readonly Definition[], others: readonly Definitio
 
 /** Returns the pairs that differ only in parts that versions print differently, and so may mean the same. */
 export function lookalikes(
-  there: readonly Definition[],
-  here: readonly Definition[],
+  publisher: readonly Definition[],
+  subscriber: readonly Definition[],
 ): readonly (readonly [Definition, Definition])[] {
-  const byFrame = new Map(here.map((one) => [frameOf(one), one]))
-  return there.flatMap((one) => {
-    const other = byFrame.get(frameOf(one))
+  const byStablePart = new Map(subscriber.map((one) => [stablePartOf(one), one]))
+  return publisher.flatMap((one) => {
+    const other = byStablePart.get(stablePartOf(one))
     return one.probe && other?.probe ? [[one, other] as const] : []
   })
 }
 
 /** Returns the line without the parts that versions print differently. The longest part is removed first, because it may contain another one. */
-function frameOf({ line, pieces }: Definition): string {
+function stablePartOf({ line, pieces }: Definition): string {
   const longestFirst = pieces.toSorted((one, other) => other.length - one.length)
   return withoutQuotes(longestFirst.reduce((rest, piece) => rest.replace(piece, '\0'), line))
 }

@@ -10,6 +10,7 @@ import { ORIGINS, ORIGINS_FROM, originsFor } from './capacity.ts'
 import { slotSection } from './settings.ts'
 
 export interface NewMember {
+  /** `from` and `to` are the old and the new major version. */
   readonly from: number
   readonly to: number
   /** The scope of the old cluster. */
@@ -22,6 +23,7 @@ export interface NewMember {
   readonly restPort: number | null
   /** The dynamic configuration of the old cluster. */
   readonly dynamic: JsonObject
+  /** The logical slots of the upgrade, one for each database. */
   readonly slots: Readonly<Record<string, string>>
   /** The parameters of the old server, from any of its files. */
   readonly parameters?: JsonObject
@@ -32,7 +34,7 @@ export interface NewMember {
 }
 
 /** These keys are not copied, because they belong to the old version, its archive or its place on the host. */
-const LEFT_OUT = [
+const OLD_CLUSTER_KEYS = [
   // The callbacks would announce the new cluster's leader as the primary while the old cluster still serves the clients.
   'callbacks',
   'config_dir',
@@ -62,14 +64,14 @@ export function newMemberDocument(document: JsonObject, member: NewMember): Json
   const parameters = { ...hashing, ...withoutArchive(sectionOf(postgresql, 'parameters')) }
   const dataDir = member.dataDir ?? newDataDir(textForm(postgresql['data_dir'] ?? ''), from, to)
   const { virtual_ip: _address, watchdog: _watchdog, bootstrap: _bootstrap, ...others } = document
-  const kept = withoutOld(postgresql)
+  const kept = withoutOldClusterKeys(postgresql)
   const pgpass = postgresql['pgpass']
   return {
     ...others,
     scope: newScope(old, to),
     name: `${textForm(document['name'] ?? '')}-${to}`,
     restapi: { ...restapi, ...addresses(restapi, member.restPort, 8008) },
-    bootstrap: { dcs: newDynamic(member), method: 'upgrade', upgrade: { command, no_params: true } },
+    bootstrap: { dcs: newDynamicConfig(member), method: 'upgrade', upgrade: { command, no_params: true } },
     postgresql: {
       ...kept,
       ...addresses(postgresql, member.port, 5432),
@@ -86,10 +88,10 @@ export function newMemberDocument(document: JsonObject, member: NewMember): Json
  * The new cluster gets the limits that its version needs. From 18 on, that is a replication origin for each database. An upgrade to 19 doubles
  * `max_locks_per_transaction`, and unlike an in-place upgrade also doubles a value that the user has set.
  */
-function newDynamic({ dynamic: before, old, slots, parameters, from, to }: NewMember): JsonObject {
+function newDynamicConfig({ dynamic: before, old, slots, parameters, from, to }: NewMember): JsonObject {
   const dynamic = needsMoreLocks(from, to) ? withDoubledLocks(before, 'any value') : before
   const { backup: _backup, pause: _pause, slots: _slots, upgrade_in_place: _inPlace, ...others } = dynamic
-  const postgresql = withoutOld(sectionOf(dynamic, 'postgresql'))
+  const postgresql = withoutOldClusterKeys(sectionOf(dynamic, 'postgresql'))
   const origins = to < ORIGINS_FROM ? {} : { [ORIGINS]: originsFor(Object.keys(slots).length) }
   return {
     ...others,
@@ -102,8 +104,8 @@ function newDynamic({ dynamic: before, old, slots, parameters, from, to }: NewMe
   }
 }
 
-function withoutOld(postgresql: JsonObject): JsonObject {
-  return Object.fromEntries(Object.entries(postgresql).filter(([key]) => !LEFT_OUT.includes(key)))
+function withoutOldClusterKeys(postgresql: JsonObject): JsonObject {
+  return Object.fromEntries(Object.entries(postgresql).filter(([key]) => !OLD_CLUSTER_KEYS.includes(key)))
 }
 
 function withoutArchive(parameters: JsonObject): JsonObject {
@@ -117,14 +119,14 @@ function newDataDir(dataDir: string, from: number, to: number): string {
   return at < 0 ? `${dataDir}-${to}` : parts.with(at, String(to)).join('/')
 }
 
-function addresses(section: JsonObject, port: number | null, usual: number): JsonObject {
+function addresses(section: JsonObject, port: number | null, defaultPort: number): JsonObject {
   const found = Object.entries(section).filter(([key]) => key === 'listen' || key === 'connect_address')
-  return Object.fromEntries(found.map(([key, value]) => [key, withPort(value, port, usual)]))
+  return Object.fromEntries(found.map(([key, value]) => [key, withPort(value, port, defaultPort)]))
 }
 
-function withPort(value: Json, port: number | null, usual: number): Json {
+function withPort(value: Json, port: number | null, defaultPort: number): Json {
   const [, host = '', known] = /^(.*?)(?::(\d+))?$/.exec(textForm(value)) ?? []
-  return `${host}:${port ?? (known === undefined ? usual : Number(known)) + 1}`
+  return `${host}:${port ?? (known === undefined ? defaultPort : Number(known)) + 1}`
 }
 
 function logOf(document: JsonObject, to: number): JsonObject {

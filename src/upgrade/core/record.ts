@@ -1,9 +1,10 @@
+// A logical upgrade replicates the old cluster into a second one of the new major version. A move is the cutover of the clients to the new cluster,
+// or the rollback to the old one. Both clusters must never take writes at once, so one record in the DCS says which of them may. This file defines
+// that record and its transitions.
+
 import { isObject, type Json, type JsonObject } from '../../cluster/text/json.ts'
 
-/**
- * A side is one of the two clusters of a logical upgrade: `old` is the one that is left, and `new` the one of the new major version. A side is
- * open while it accepts clients, and closed otherwise.
- */
+/** A side is one of the two clusters. It is open while it accepts clients, and closed otherwise. */
 export type Side = 'old' | 'new'
 
 /**

@@ -27,22 +27,32 @@ import type { Server } from '../server.ts'
  * `ServerRefused`.
  */
 export interface SideServer {
+  /** Whether this cluster is open to clients, and at which `step`. It is `null` if the cluster is not prepared for an upgrade. */
   state(): Promise<SideFound | null>
   set(state: SideState): Promise<void>
+  /** Whether the cluster has had a change of primary that was not accepted yet. The new primary may lack replicated rows. */
   hasNewLeader(): Promise<boolean>
+  /** Enables or disables this cluster's subscriptions to the other cluster. */
   setFollowing(record: UpgradeRecord, follows: boolean): Promise<void>
+  /** Makes the disabled subscriptions continue at this LSN of the other cluster. */
   followFrom(record: UpgradeRecord, position: string): Promise<void>
+  /** Gives the subscriptions the present addresses of the other cluster's members. */
   setHosts(record: UpgradeRecord, hosts: Hosts['hosts']): Promise<void>
+  /** Advances the slots of a closed cluster past its WAL so far, so that what it has received is not sent back. */
   skipOwnWal(record: UpgradeRecord): Promise<void>
+  /** An LSN before which this closed cluster has written only what it received from the other one; `null` if that is not certain. */
   closedPosition(step: number): Promise<string | null>
+  /** Ends the remaining client sessions of a closed cluster, and returns an LSN after all their writes; `null` until that is possible. */
   lastPosition(step: number): Promise<string | null>
+  /** Names the subscriptions and standbys that have not reached this LSN; `null` if all have. */
   laggards(record: UpgradeRecord, position: string): Promise<string | null>
+  /** The state of each subscription, as the publishing cluster sees it. */
   followers(record: UpgradeRecord): Promise<readonly Follower[]>
   sequences(database: string): Promise<Sequences>
   setSequences(database: string, values: Sequences, step: number): Promise<void>
 }
 
-/** Implements the interface with SQL. The functions that it calls document the methods. */
+/** Implements the interface with SQL. */
 export function sideServer(server: Server): SideServer {
   return {
     state: () => sideState(server),

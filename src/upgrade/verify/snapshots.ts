@@ -14,8 +14,9 @@ export interface DatabasePair {
   readonly slot: string | null
   /** The publisher, which is the cluster that serves the clients. */
   readonly source: Server
+  /** The subscriber, which replicates from `source`. */
   readonly follower: Server
-  /** A second session on the source. */
+  /** A second session on the source, which holds the lock that blocks the table's writers while both snapshots are taken. */
   readonly locker: Server
   /** The writers of a table wait at most this long. */
   readonly limitMs: number
@@ -51,7 +52,7 @@ export async function beginConsistentSnapshots(pair: DatabasePair, table: string
   for (let attempt = 1; ; attempt += 1) {
     await awaitFollower(pair)
     try {
-      return await underLock(pair, table)
+      return await beginSnapshotsUnderLock(pair, table)
     } catch (error) {
       if (!(error instanceof ServerRefused)) throw error
       await endSnapshots(pair)
@@ -65,7 +66,7 @@ export async function beginConsistentSnapshots(pair: DatabasePair, table: string
   }
 }
 
-async function underLock(pair: DatabasePair, table: string): Promise<void> {
+async function beginSnapshotsUnderLock(pair: DatabasePair, table: string): Promise<void> {
   const { database, locker, limitMs } = pair
   const halfMs = Math.ceil(limitMs / 2)
   try {
@@ -93,10 +94,12 @@ export async function awaitFollower(
 ): Promise<void> {
   if (slot === null) return
   const deadline = later(clock.now(), limitMs)
+  // A logical message is written after all present commits. Once the slot has confirmed its LSN, the subscriber has them.
   const [mark] = await source.rows(
     database,
     `SET LOCAL synchronous_commit = local; SELECT pg_logical_emit_message(true, '${UPGRADE_ROLE}', '')`,
   )
+  // `SIDE_COMMENT` is the comment on the upgrade's role, whose `open` says whether this cluster still accepts clients.
   const sql = `SELECT (confirmed_flush_lsn >= '${mark?.[0]}')::text, ${SIDE_COMMENT}::jsonb->>'open' FROM pg_replication_slots WHERE slot_name = '${slot}'`
   for (let pauseMs = 2; ; pauseMs = Math.min(pauseMs * 1.2, POLL_MAX_MS)) {
     const [[hasAll, isOpen] = []] = await source.rows(database, sql)

@@ -1,4 +1,8 @@
-/** Finds what would delay commits after an election, although every standby streams now. */
+/**
+ * Part of the failover forecast of `status`. It finds what would delay commits after a failover although every standby streams now: delayed or paused
+ * replay, a replay backlog, and blocked connections between standbys. `successors` are the members that could take over, and `standbysOf` gives the
+ * standbys that one of them would have as the new primary.
+ */
 import { syncMode } from '../../../cluster/settings/settings.ts'
 import { bytesText, namesText, spanText } from '../../../cluster/text/quantities.ts'
 import { type Found, way } from '../advice/ways.ts'
@@ -30,37 +34,45 @@ export function lateStandbysText(facts: ClusterFacts, leader: string): string {
   return sentences.join(' ')
 }
 
-/** Returns a phrase to follow the time of a failover. The speed of replay depends on the WAL, so it gives the backlog and no time. */
+/**
+ * Returns a phrase to append to the estimated failover time, if one of the possible new primaries (`winners`), or a synchronous standby that it
+ * needs, has much WAL to replay. The speed of replay depends on the WAL, so the phrase gives the backlog and no time.
+ */
 export function backlogText(facts: ClusterFacts, leader: string, winners: readonly string[]): string {
-  const heard = heardMembers(facts)
+  const answering = heardMembers(facts)
   const backlogOf = ({ report }: HeardMember): number => (report.lsn ?? 0) - (report.replayedLsn ?? report.lsn ?? 0)
   const isBehind = (one: HeardMember): boolean =>
     backlogOf(one) >= BACKLOG_BYTES || one.report.progress.stalls.some(({ cause }) => cause === 'replay_stuck')
-  const awaitedBy = (winner: string): readonly HeardMember[] => {
+  const neededForCommits = (winner: string): readonly HeardMember[] => {
     const names = syncMode(facts.settings) === 'off' ? [] : facts.standbysOf(winner, leader)
-    const standbys = heard.filter((one) => names.includes(one.name) && !followsLate(one))
+    const standbys = answering.filter((one) => names.includes(one.name) && !followsLate(one))
     const hasEnough =
       standbys.filter((one) => !isBehind(one)).length >= Math.max(1, facts.settings.synchronousNodeCount)
-    return [...heard.filter(({ name }) => name === winner), ...(hasEnough ? [] : standbys)]
+    return [...answering.filter(({ name }) => name === winner), ...(hasEnough ? [] : standbys)]
   }
-  const behind = [...new Set(winners.flatMap(awaitedBy))].filter(isBehind)
+  const behind = [...new Set(winners.flatMap(neededForCommits))].filter(isBehind)
   const amounts = behind.map((one) => `${bytesText(backlogOf(one))} on ${one.name}`)
   return amounts.length === 0 ? '' : `, plus an unknown time to replay ${namesText(amounts)}`
 }
 
-/** The connections between standbys that a failover would need, and that fail now. A silent member is a problem of its own. */
+/**
+ * Describes the connections between standbys that a failover would need, and that fail now. A standby needs the PostgreSQL port of its future
+ * primary. A possible leader needs the REST API of its future standbys and of its rivals. A member that does not answer at all is reported elsewhere.
+ */
 export function brokenLinks(facts: ClusterFacts): readonly string[] {
   const leader = leaderOf(facts)?.name
   if (leader === undefined) return []
   const standbys = heardMembers(facts).filter(({ name, report }) => name !== leader && report.isStreaming)
   const mayLead = (name: string): boolean => successors(facts).includes(name)
-  const mayServe = (standby: string, primary: string): boolean =>
+  const wouldBeStandbyOf = (standby: string, primary: string): boolean =>
     mayLead(primary) && facts.standbysOf(primary, leader).includes(standby)
   return standbys.flatMap(({ name, report }) =>
     (report.unreached ?? [])
       .filter(({ member }) => standbys.some((one) => one.name === member))
       .filter(({ member, port }) =>
-        port === 'postgres' ? mayServe(name, member) : mayServe(member, name) || (mayLead(name) && mayLead(member)),
+        port === 'postgres'
+          ? wouldBeStandbyOf(name, member)
+          : wouldBeStandbyOf(member, name) || (mayLead(name) && mayLead(member)),
       )
       .map(({ member, port }) => `${name} cannot reach the ${PORTS[port]} of ${member}`),
   )

@@ -65,7 +65,8 @@ export function successorCandidates(
   question: Pick<OwnFacts, 'view' | 'settings' | 'name' | 'request'>,
 ): readonly Member[] {
   const { view, name, request } = question
-  // A DBA who orders a failover accepts the loss of commits. Without a request, votes can elect a member that the `sync` key leaves out.
+  // In synchronous mode a successor must be in the `sync` key, with two exceptions. A manual failover (a request that names no leader) accepts the
+  // loss of commits. And without a request, quorum mode can elect a member that the key leaves out, by comparing positions.
   const needsSyncKey = isSyncActive(question) && (request ? request.leader !== null : !isQuorumActive(question))
   return view.members
     .filter((member) => member.name !== name && mayBePromoted(member))

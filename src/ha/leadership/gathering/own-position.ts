@@ -20,6 +20,7 @@ import { isSyncActive } from '../facts/sync-mode.ts'
 
 export type PositionSources = ServerScope & Pick<Cycle, 'clock' | 'dataDirectory' | 'log' | 'recovery'>
 
+/** A cycle waits at most this long for a measurement, which then goes on in the background. */
 const IN_CYCLE_MS = 5000
 /** The time limit for reading the WAL files to find their end. After a timeout, the next measurement begins where replay is by then. */
 const MEASURE_LIMIT_MS = 600_000
@@ -33,7 +34,7 @@ export async function ownPosition(c: PositionSources): Promise<WalPosition | nul
   if (!seen?.inRecovery || memory.wal.doubt !== null) return null
   const timeline = await learnTimeline(c, seen, c.signal)
   const isProven = (observedWalEnd(seen) ?? provenWalEnd(seen, memory.position.proof)) !== null
-  if (!isProven) await measure(c, seen)
+  if (!isProven) await awaitWalMeasurement(c, seen)
   const lsn = provenWalEnd(seen, memory.position.proof) ?? observedWalEnd(seen)
   if (lsn === null) return null
   const local = timeline === null ? null : await dataDirectory.timelineHistory(timeline)
@@ -41,32 +42,36 @@ export async function ownPosition(c: PositionSources): Promise<WalPosition | nul
 }
 
 /**
- * The position that the winner leaves in `status`, in case it is lost before it publishes one as a primary. The old leader's WAL beyond the
- * winner's position must not count as lag in the next election, if no client had it acknowledged or an operator has accepted the loss. After
- * an automatic asynchronous failover that WAL still counts. Otherwise two failovers could lose twice `maximum_lag_on_failover`.
+ * The WAL position that the winner of an election writes to `status`, in case it is lost before it publishes one as a primary. The next election
+ * measures lag against it. It is lowered to the winner's own position if the old leader's further WAL is written off: in synchronous mode no client
+ * had that WAL acknowledged, and with a manual failover (`win` is `order`) an operator has accepted the loss. After an automatic asynchronous
+ * failover it is not lowered, because two failovers could then lose twice `maximum_lag_on_failover`.
  */
 export async function lastLsnAfterElection(c: ServerScope & Pick<Cycle, 'view' | 'settings'>): Promise<Lsn> {
   const { lease, freeLock, position } = c.memory
   const { lastLsn } = c.view.status
-  const isGivenUp = isSyncActive(c) || (lease.taken && freeLock.win === 'order')
-  const seen = isGivenUp ? await observation(c) : null
+  const isLossAccepted = isSyncActive(c) || (lease.taken && freeLock.win === 'order')
+  const seen = isLossAccepted ? await observation(c) : null
   const end = seen && provenWalEnd(seen, position.proof)
   return end !== null && end < lastLsn ? end : lastLsn
 }
 
-/** The remembered facts that this member needs, together with a fresh observation of its server, to report its vote. */
+/**
+ * The remembered facts that this member reports to the candidates of an election, together with a fresh observation of its server. The DCS view is
+ * left out if it is so old that another member may have led in the meantime.
+ */
 export function voterFacts({ memory, clock, fastFailover }: Pick<Cycle, 'memory' | 'clock' | 'fastFailover'>): Voter {
   const { store, settings, position, wal } = memory
   const { trust } = store
-  const living = seenPrimary({ memory, settings, clock })
+  const runningPrimary = seenPrimary({ memory, settings, clock })
   // Until this standby has probed the old primary in an election, it reports what the probes of fast failover have found.
   const unfenced = memory.freeLock.since === null ? fastFailover?.unfencedLeader()?.primary.name : undefined
   // This agent has heard of a timeline that the DCS does not know, which tells the candidates that the DCS may have been restored.
-  const isNews = !trust.isConfirmed && trust.timeline > (store.view?.status.timeline ?? 1)
+  const knowsNewerTimeline = !trust.isConfirmed && trust.timeline > (store.view?.status.timeline ?? 1)
   return {
-    ...(isNews ? { heardTimeline: asTimeline(trust.timeline) } : {}),
+    ...(knowsNewerTimeline ? { heardTimeline: asTimeline(trust.timeline) } : {}),
     promotionFailed: elapsedMs(memory.freeLock.promotionFailedAt ?? LONG_AGO, clock.now()) < FAILED_PROMOTION_MS,
-    seesPrimary: living?.isPrimary ? living.name : unfenced,
+    seesPrimary: runningPrimary?.isPrimary ? runningPrimary.name : unfenced,
     view: hasGap(trust, clock.now(), settings.ttlMs) ? null : store.view,
     proof: position.proof,
     isIncomplete: wal.isRead ? wal.doubt !== null : null,
@@ -77,17 +82,20 @@ export function voterFacts({ memory, clock, fastFailover }: Pick<Cycle, 'memory'
  * Finds the end of the WAL by reading the files, so that the election need not wait for a replay that is slow, delayed, paused or stuck in
  * `restore_command`. A measurement outlasts its cycle: if each cycle began anew, a member with much WAL or a slow disk would never vote.
  */
-async function measure(c: PositionSources, seen: Observation): Promise<void> {
+async function awaitWalMeasurement(c: PositionSources, seen: Observation): Promise<void> {
   const { memory, clock, log } = c
   if (memory.position.measuring === runOf(seen)) return
-  const ended = measureRun(c, seen).then(() => true)
+  const ended = measureWalEnd(c, seen).then(() => true)
   const waitMs = insideCycleMs(c, IN_CYCLE_MS)
   if (!(await withBudget(clock, waitMs, c.signal, ({ signal }) => Promise.race([ended, aborted(signal)]))))
     log.info('Still reading pg_wal to find its end. Until then this member neither votes nor leads')
 }
 
-/** `runOf` changes with each restart or backend crash, so that a result from before it is discarded. */
-async function measureRun({ memory, recovery, clock, log, signal }: PositionSources, seen: Observation): Promise<void> {
+/** A run is the time from one start or backend crash of the server to the next. A result is discarded if a later run is being measured by then. */
+async function measureWalEnd(
+  { memory, recovery, clock, log, signal }: PositionSources,
+  seen: Observation,
+): Promise<void> {
   const run = runOf(seen)
   noteMeasuring(memory, run)
   const wal = await withBudget(clock, MEASURE_LIMIT_MS, signal, (budget) =>

@@ -1,6 +1,7 @@
 /**
- * A better member may lose the race for the lock only because it is slower. But a member that left the lock to it for good would keep the cluster
- * without a primary if that one never came. So the better member gets a head start with a time limit.
+ * Election rules that make this member wait briefly, so that a better rival can take the free lock first. A rival is better if it has libraries or
+ * collation versions that this member lacks, or if it does not answer but has published more WAL. The wait has a time limit, because the cluster
+ * would stay without a primary if that rival never took the lock.
  */
 import { failoverPriority, isNofailover } from '../../../cluster/keys/tags.ts'
 import { unfitness, unfitnessWords } from '../../../cluster/reports/fitness.ts'
@@ -43,8 +44,9 @@ export function headStart(
       isBetter(peer.name),
   )
   if (!better) return null
-  // After an outage of all members, each member that returns first waits for the others. The better member may return at the very end of this
-  // member's wait, and then waits as long itself, so that time counts twice. The better member also waits for a silent standby that is ahead.
+  // The head start begins only once the rival's own waits are over. After an outage of all members, each one that returns first waits for the others.
+  // The rival may return at the very end of this member's wait and then wait as long itself, so that time counts twice. The rival also waits for a
+  // silent standby that is ahead.
   const delayMs = 2 * returnWaitMs(facts) + (silentStandbyAhead(facts) ? waitLimitMs('head start', settings) : 0)
   const because = `it ${lack}, and ${better.name} has the same WAL and ${merit}`
   const limitMs = delayMs + waitLimitMs('head start', settings)
@@ -76,6 +78,7 @@ export const silentCopyGoesFirst: RaceRule = {
   },
 }
 
+/** In asynchronous mode, the name of a promotable standby that does not answer, although its member key shows more WAL than this member has. */
 function silentStandbyAhead(facts: RaceFacts): string | undefined {
   const { position, view, answers, settings } = facts
   if (position === null || isSyncActive(facts) || settings.standbyCluster) return undefined

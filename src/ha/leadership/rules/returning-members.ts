@@ -19,6 +19,7 @@ import { info, polling, waitAtMost } from './rule.ts'
 export function returnWaitMs(facts: Pick<OwnFacts, 'view' | 'settings' | 'isFirstVacancy'>): number {
   const { isFirstVacancy, view, settings } = facts
   // After a clean shutdown no wait is needed: the end of the WAL is known, and `hasShutdownWal` compares each member's position with it.
+  // `isFirstVacancy` means that this election may follow an outage of all members.
   if (!isFirstVacancy || isSyncActive(facts) || view.status.shutdownLsn !== undefined) return 0
   return waitLimitMs('returning members', settings)
 }
@@ -40,8 +41,9 @@ export const othersMayReturn: RaceRule = {
     const isLeaderMissing = leader !== undefined && leader.name !== name && !memberNamed(view, leader.name)
     if (!isLeaderMissing && lostBytesIfPromoted(facts, position) <= 0) return null
     const because = 'a member with more WAL may be starting, and have no key in the DCS yet'
-    const note = info(`Not taking the lock yet: ${because}. Waiting, at most loop_wait + retry_timeout`)
+    const logLine = info(`Not taking the lock yet: ${because}. Waiting, at most loop_wait + retry_timeout`)
+    // The wait counts from when the lock was seen free, or from when this member's own key was back in the DCS, whichever is earlier.
     const since = Math.min(freeSince, trust.listedSince ?? now) as Instant
-    return polling(now, waitAtMost('returning members', since, facts, because, note))
+    return polling(now, waitAtMost('returning members', since, facts, because, logLine))
   },
 }

@@ -1,3 +1,6 @@
+// An election rule. A primary that shuts down cleanly records the end of its WAL in the DCS, as `shutdown_lsn`. A member that has not received all of
+// that WAL does not take over by itself, because it would discard commits that still exist on the stopped primary.
+
 import { printLsn } from '../../../cluster/wal/lsn.ts'
 import type { ClusterFacts, RaceFacts, WalPosition } from '../facts/facts.ts'
 import { bytesShortOf } from '../facts/lost-bytes.ts'

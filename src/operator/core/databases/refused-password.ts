@@ -1,3 +1,6 @@
+// Words the status message for a cluster whose superuser password differs from its Secret, which locks the operator out, and the Event for the end of
+// that state.
+
 import type { ClusterEvent } from '../events.ts'
 
 /** The leader refuses every password that the operator knows for the superuser. */
@@ -8,7 +11,7 @@ export interface Lockout {
   readonly secret: string
   /** PostgreSQL's own words. */
   readonly refusal: string
-  /** Why the leader's agent has not cured it. */
+  /** Why the leader's agent has not reset the password to the configured one. */
   readonly obstacle: string
 }
 

@@ -23,6 +23,7 @@ export interface Disk {
   readonly retained: { readonly by: string; readonly bytes: number } | null
 }
 
+/** A volume that is filling up: its PersistentVolumeClaim, and what the agent has measured on it. */
 export interface Filling {
   readonly claim: Claim
   readonly disk: Disk
@@ -37,6 +38,7 @@ export interface GrowthVerdict {
   readonly warnings: readonly string[]
 }
 
+/** An expansion multiplies the size by `least` to `most`. Within that range it is meant to last for `lastsMs` at the present rate. */
 const STEP = { least: 1.5, most: 2, lastsMs: 6 * 3_600_000 }
 /** A disk that will be full within this time grows early, because an expansion takes minutes. */
 const SOON_MS = 15 * 60_000
@@ -44,7 +46,7 @@ const SOON_MS = 15 * 60_000
  * The range for the size of a file system divided by the size of its volume. Below it the file system still waits for its expansion, before which
  * it has at most two thirds of the volume's size. Above it the file system is not the volume's own, but for example the node's.
  */
-const OWN_FILE_SYSTEM = { least: 0.75, most: 1.25 }
+const FILE_SYSTEM_RATIO = { least: 0.75, most: 1.25 }
 const [MI, GI] = [2 ** 20, 2 ** 30]
 
 /**
@@ -78,7 +80,7 @@ export function judgeGrowth(
   const { maxSize, growAtPercent } = spec
   let size = sizeInForce(spec, claims)
   if (maxSize === null) return { size, cause: null, warnings: [] }
-  const present = size
+  const currentSize = size
   let cause: Filling | null = null
   const warnings: string[] = []
   for (const claim of claims) {
@@ -86,10 +88,10 @@ export function judgeGrowth(
     if (!disk || claim.capacity === null || !isFilling(disk, growAtPercent)) continue
     const bytes = amountOf(claim.capacity)
     const warn = (obstacle: string): number => warnings.push(warningText({ claim, disk }, obstacle))
-    if (disk.totalBytes > bytes * OWN_FILE_SYSTEM.most)
+    if (disk.totalBytes > bytes * FILE_SYSTEM_RATIO.most)
       warn('it shares a larger file system, on which a larger claim makes no room')
-    else if (bytes < amountOf(present) || disk.totalBytes < bytes * OWN_FILE_SYSTEM.least)
-      warn(`its expansion to ${present} is not finished${claim.wait && `: ${claim.wait}`}`)
+    else if (bytes < amountOf(currentSize) || disk.totalBytes < bytes * FILE_SYSTEM_RATIO.least)
+      warn(`its expansion to ${currentSize} is not finished${claim.wait && `: ${claim.wait}`}`)
     else if (bytes >= amountOf(maxSize)) warn(`it has reached spec.${VOLUMES[claim.kind].field}.maxSize, ${maxSize}`)
     else {
       const next = nextSize(bytes, disk, maxSize)
@@ -136,12 +138,13 @@ export function growthText({ claim, disk }: Filling, size: string, contents: str
   return `the volumes of spec.${VOLUMES[claim.kind].field} grow from ${claim.capacity} to ${size}: ${claim.name} is ${used}${soon}; ${what}`
 }
 
+/** The highest write rate that the interval between measurements allows for, 50 MB/s. */
 const FASTEST_BYTES_PER_MS = 50_000
 /** The shortest and the longest interval at which the agents are asked for their free space. */
-const LOOK_MS = { least: 5000, most: 120_000 }
+const MEASURE_INTERVAL_MS = { least: 5000, most: 120_000 }
 
 /** The disks are measured again before half of the free space can be used. */
 export function nextLookMs(disks: readonly Disk[]): number {
   const free = disks.length === 0 ? 0 : Math.min(...disks.map(({ freeBytes }) => freeBytes))
-  return Math.min(LOOK_MS.most, Math.max(LOOK_MS.least, free / 2 / FASTEST_BYTES_PER_MS))
+  return Math.min(MEASURE_INTERVAL_MS.most, Math.max(MEASURE_INTERVAL_MS.least, free / 2 / FASTEST_BYTES_PER_MS))
 }

@@ -1,3 +1,6 @@
+// Questions that the agent puts to the `postgres` executable rather than to a running server: its version, its parameters, and how it reads the
+// configuration files. They work while the server is down, and show what the next start would do.
+
 import { stat } from 'node:fs/promises'
 import type { Config } from '../../../config/types.ts'
 import { type Clock, inTime } from '../../../ports/clock.ts'
@@ -42,12 +45,12 @@ export async function confirmedErrors(
   { commands, clock }: { readonly commands: Commands; readonly clock: Clock },
   signal: AbortSignal,
 ): Promise<readonly SqlRow[]> {
-  const isDoubtful = ({ name }: SqlRow): boolean => typeof name === 'string' && !name.includes('.')
-  const first = errors.find(isDoubtful)
+  const isCoreParameter = ({ name }: SqlRow): boolean => typeof name === 'string' && !name.includes('.')
+  const first = errors.find(isCoreParameter)
   if (!first) return errors
   const args = ['-C', 'port', '-D', dataDir, `--config-file=${String(first['config_file'])}`]
   const trial = await inTime(clock, ANSWER_MS, commands.tool('postgres', args, { signal }))
-  return trial?.code === 0 ? errors.filter((row) => !isDoubtful(row)) : errors
+  return trial?.code === 0 ? errors.filter((row) => !isCoreParameter(row)) : errors
 }
 
 /**

@@ -1,3 +1,7 @@
+// A bad value of a parameter that is read only at a start, such as too large a `shared_buffers`, would keep PostgreSQL down after its next restart.
+// So the agent saves the values of the last successful start in a file, and starts with those if the configured ones fail. That fallback lasts until
+// the user changes one of these parameters.
+
 import { join } from 'node:path'
 import { isObject, type Json, parseJson } from '../../../cluster/text/json.ts'
 import type { PendingRestart } from '../../../ports/postgres-settings.ts'
@@ -34,6 +38,7 @@ interface Fallback {
   readonly good: readonly GoodSetting[]
   /** The configured parameters with which the start failed. */
   readonly failed: Parameters
+  /** The values that replace the configured ones during the fallback. */
   readonly values: Readonly<Record<string, string | null>>
 }
 
@@ -93,6 +98,7 @@ export class LastGoodParameters {
     await updateFile(this.#path, `${JSON.stringify({ start_time: startTime, settings })}\n`, file)
   }
 
+  /** Whether any wanted parameter differs from its value at the last successful start. */
   async differFrom(wanted: Parameters): Promise<boolean> {
     return (await this.#read()).good.some((last) => !isUnchanged(last, valueOf(wanted, last.name)))
   }

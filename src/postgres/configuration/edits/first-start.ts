@@ -1,6 +1,7 @@
-/*
- * An agent writes postgresql.conf and the access files from the configuration alone. Patroni rewrites them only at a restart or a change
- * of the configuration, so an edit by hand may have been in force for years when Matriarch replaces Patroni.
+/**
+ * A check before a migration from Patroni: which manual edits would Matriarch's first start undo? An agent writes postgresql.conf and the access
+ * files (pg_hba.conf and the like) from the configuration alone. Patroni rewrites them only at a restart or a change of the configuration, so an edit
+ * by hand may have been in force for years.
  */
 import { join } from 'node:path'
 import type { Role } from '../../../cluster/instance.ts'
@@ -50,7 +51,7 @@ async function faultsAs(role: Role, general: Config, settings: ClusterSettings):
     const text = await readText(path)
     faults.push(...(text === null ? [unreadable(path)] : ruleFaults(file, path, text, lines)))
   }
-  const isLost = lossTest(wanted, settings)
+  const isLost = lostSettingTest(wanted, settings)
   const lostIn = (text: string | null): readonly string[] =>
     [...settingsIn(text)]
       .filter(([name, value]) => !name.startsWith('include') && isLost(name, value))
@@ -94,13 +95,13 @@ function ruleFaults(file: AccessFile, path: string, text: string, lines: readonl
  * Returns a predicate for whether a line of a PostgreSQL configuration file would lose its effect, because the agent's configuration lacks that
  * value.
  */
-function lossTest(
+function lostSettingTest(
   { parameters, recoveryConf }: WantedParameters,
   settings: ClusterSettings,
 ): (name: string, value: string) => boolean {
   // Patroni and Matriarch both set the following parameters by themselves, so their lines are no edits. Nor do the lines of `isEnforced` parameters
   // matter, because the command line overrides them.
-  const chosen = [
+  const setByAgents = [
     'hba_file',
     'ident_file',
     'hosts_file',
@@ -109,7 +110,7 @@ function lossTest(
     ...(settings.standbyCluster ? ['restore_command', 'archive_cleanup_command', 'recovery_min_apply_delay'] : []),
   ]
   return (name, value) => {
-    if (chosen.includes(name) || isEnforced(name) || isChosenByAgent(name)) return false
+    if (setByAgents.includes(name) || isEnforced(name) || isChosenByAgent(name)) return false
     const configured = valueOf(isRecoverySetting(name) ? recoveryConf : parameters, name)
     return configured === undefined
       ? !isRecoverySetting(name) || !['', '0'].includes(value)

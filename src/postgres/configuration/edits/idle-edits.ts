@@ -42,7 +42,7 @@ export interface EditFacts {
 /** The name of a setting, and the rest of the sentence about it. Names with the same rest share one sentence. */
 type Finding = readonly [name: string, rest: string]
 
-const NAMES_MOST = 6
+const NAMES_MAX = 6
 
 /**
  * The report of settings that have no effect; `null`: there are none.
@@ -54,8 +54,8 @@ export function idleEditsText(facts: EditFacts): string | null {
   for (const [name, rest] of [...inServerFiles(facts), ...inConfiguration(facts)])
     groups.set(rest, (groups.get(rest) ?? new Set()).add(name))
   const sentences = Array.from(groups, ([rest, names]) => {
-    const more = names.size > NAMES_MOST ? ` and ${names.size - NAMES_MOST} more` : ''
-    return `${[...names].sort().slice(0, NAMES_MOST).join(', ')}${more} ${rest}`
+    const more = names.size > NAMES_MAX ? ` and ${names.size - NAMES_MAX} more` : ''
+    return `${[...names].sort().slice(0, NAMES_MAX).join(', ')}${more} ${rest}`
   })
   return sentences.join('. Also, ') || null
 }
@@ -74,6 +74,7 @@ function isSame({ live }: EditFacts, name: string, one: string | undefined, othe
 
 function inServerFiles(facts: EditFacts): readonly Finding[] {
   const { written, live, dropped, altered, included } = facts
+  // A line is compared with the agent's value or, if the agent writes none, with the last one in the included files.
   const differs = ({ name, value }: Setting): boolean =>
     !isSame(facts, name, valueOf(written, name) ?? included.findLast((one) => one.name === name)?.value, value)
   const conflicts = (line: Setting): boolean => written.has(line.name) && differs(line)
@@ -127,7 +128,9 @@ function inConfiguration(facts: EditFacts): readonly Finding[] {
       (other) => !isDeepStrictEqual(valueAt(bootstrap, path), valueAt(other, path)),
     ),
   )
-  const chosen = [...recoveryConf].filter(([name, { value }]) => isChosenByAgent(name) && !/^(latest)?$/.test(value))
+  const setByAgent = [...recoveryConf].filter(
+    ([name, { value }]) => isChosenByAgent(name) && !/^(latest)?$/.test(value),
+  )
   return [
     ...misplaced.map(({ path, message }): Finding => [path.at(-1) ?? '', `in the local file ${message}`]),
     ...perRole.map((name): Finding => [name, `for one role: no effect. ${remedyFor(name)}`]),
@@ -138,7 +141,7 @@ function inConfiguration(facts: EditFacts): readonly Finding[] {
       ],
     ),
     ...(hasRulesChangedAfterBootstrap(facts) ? [RULES_CHANGED_AFTER_BOOTSTRAP] : []),
-    ...chosen.map(([name]): Finding => [name, `in postgresql.recovery_conf: no effect. ${remedyFor(name)}`]),
+    ...setByAgent.map(([name]): Finding => [name, `in postgresql.recovery_conf: no effect. ${remedyFor(name)}`]),
   ]
 }
 

@@ -1,6 +1,8 @@
 /*
  * In an in-place upgrade the leader runs pg_upgrade on its own data, one replica (`kept`) stays down with the old data for a rollback, and the others
- * are copied anew. This file derives each member's next step from the upgrade record in the DCS, whose phases record.ts explains.
+ * are copied anew. This file derives each member's next step from the upgrade record in the DCS. Its phases are `preparing`, `converting`, `starting`
+ * (the new version is in force from here on), `upgraded` and `finished`. An abort ends in `called off`, and a rollback goes through `returning` to
+ * `returned`. A member's system identifier shows whether its data are of the old or the new version.
  */
 import { canBeCalledOff, generationInForce, type InPlaceRecord } from './record.ts'
 
@@ -48,18 +50,20 @@ export type Duty =
 /** What a member has to do for an upgrade in place now. Each duty can be begun again after a crash. */
 export function dutyOf(facts: DutyFacts): Duty {
   const { record, name, ownSystem } = facts
-  if (record && canBeCalledOff(record)) return beforeDecision(facts, record)
+  if (record && canBeCalledOff(record)) return dutyBeforeSwitch(facts, record)
   if (facts.hasWorkFolder) return { kind: 'settle files' }
+  // An `adopted` record was copied from the partner site by a rejoin. It only selects the binaries, and gives no member a duty.
   if (!record || record.phase === 'called off' || record.adopted || facts.isRejoining) return { kind: 'serve' }
   const { phase, kept, leader } = record
-  const isWayBack = name === kept && ownSystem === record.old.system
-  if (isWayBack && (phase === 'starting' || phase === 'upgraded')) return { kind: 'keep the way back' }
+  const hasRollbackData = name === kept && ownSystem === record.old.system
+  if (hasRollbackData && (phase === 'starting' || phase === 'upgraded')) return { kind: 'keep the way back' }
   if (phase === 'starting') return { kind: name === leader && ownSystem === record.new.system ? 'lead' : 'stay down' }
-  if (phase === 'returning') return { kind: isWayBack ? 'lead' : 'stay down' }
-  return afterDecision(facts, record)
+  if (phase === 'returning') return { kind: hasRollbackData ? 'lead' : 'stay down' }
+  return dutyAfterSwitch(facts, record)
 }
 
-function beforeDecision(facts: DutyFacts, { phase, leader, ready }: InPlaceRecord): Duty {
+/** The duty in the phases `preparing` and `converting`, in which the old version is in force and the upgrade can be aborted without loss. */
+function dutyBeforeSwitch(facts: DutyFacts, { phase, leader, ready }: InPlaceRecord): Duty {
   const { name, lockOwner, isPaused, isPrepared, hasWorkFolder } = facts
   if (lockOwner !== leader) return { kind: 'abort', reason: `${leader} has lost the lock` }
   if (isPaused) return { kind: 'abort', reason: 'the cluster was paused' }
@@ -76,12 +80,12 @@ function beforeDecision(facts: DutyFacts, { phase, leader, ready }: InPlaceRecor
  * Returns a member's duty after the upgrade or its rollback has taken effect. A member gives up its data only if the upgrade record names that data,
  * the DCS agrees with the record, and a primary runs with the data of the other version.
  */
-function afterDecision(facts: DutyFacts, record: InPlaceRecord): Duty {
+function dutyAfterSwitch(facts: DutyFacts, record: InPlaceRecord): Duty {
   const { name, ownSystem, clusterSystem, leaderRuns, lockOwner, isPaused } = facts
-  const isReturn = record.phase === 'returned'
-  const left = isReturn ? record.new : record.old
-  if (ownSystem !== left.system) return { kind: 'serve' }
+  const isRolledBack = record.phase === 'returned'
+  const abandoned = isRolledBack ? record.new : record.old
+  if (ownSystem !== abandoned.system) return { kind: 'serve' }
   const isReplaced = leaderRuns && lockOwner !== name && clusterSystem === generationInForce(record).system
   if (!isReplaced || isPaused) return { kind: 'stay down' }
-  return { kind: isReturn && name === record.leader ? 'put data aside' : 'delete data' }
+  return { kind: isRolledBack && name === record.leader ? 'put data aside' : 'delete data' }
 }
