@@ -20,7 +20,7 @@ interface Parts {
 }
 
 const ANSWER_MS = 1000
-const LOOK_MS = 5000
+const QUERY_LIMIT_MS = 5000
 const MEASURE_MS = 120_000
 /**
  * `describe` measures this host in the background, and discards a result that is older than this. A command that waits for the result polls more
@@ -93,8 +93,10 @@ export class AgentRaftHost implements RaftHost {
     const control = content.kind === 'empty' ? null : await dataDirectory.controlData(signal)
     if (content.kind === 'present' && !control)
       throw new Error('pg_controldata finds no database in its data directory')
-    const look = postgres.isAlive() ? await withBudget(clock, LOOK_MS, signal, (one) => sql.look(one.signal)) : null
-    const standby = look?.kind === 'observed' && look.observation.inRecovery ? look.observation : null
+    const queried = postgres.isAlive()
+      ? await withBudget(clock, QUERY_LIMIT_MS, signal, (one) => sql.look(one.signal))
+      : null
+    const standby = queried?.kind === 'observed' && queried.observation.inRecovery ? queried.observation : null
     const wal = control && (await recovery.measureWal(standby?.replayedLsn ?? null, signal))
     const { name, tags, dynamic } = config()
     return {

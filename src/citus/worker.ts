@@ -35,12 +35,13 @@ export class WorkerNews implements Coordinator {
   /** The last failure that was logged, or `null` if the last event arrived. */
   #failure: string | null = null
   /** Events are chained, so that they arrive in their order. */
-  #last: Promise<void> = Promise.resolve()
+  #queue: Promise<void> = Promise.resolve()
 
   constructor(parts: WorkerParts) {
     this.#parts = parts
   }
 
+  /** Asks the coordinator to hold back the queries to this group, because this primary is about to stop. */
   hold(limitMs: number, signal: AbortSignal): Promise<void> {
     return this.#notify('before_demote', limitMs, signal)
   }
@@ -56,7 +57,7 @@ export class WorkerNews implements Coordinator {
 
   #notify(type: WorkerEventType, limitMs: number, signal: AbortSignal): Promise<void> {
     this.#lastEvent = type
-    const turn = this.#last.then(async () => {
+    const turn = this.#queue.then(async () => {
       const { clock, log } = this.#parts
       const failure = await withBudget(clock, limitMs, signal, (budget) => this.#send(type, budget))
       if (failure !== null && failure !== this.#failure) log.warning(failure)
@@ -64,8 +65,8 @@ export class WorkerNews implements Coordinator {
       // Queries on the coordinator may be waiting for this notification, so after a failure the next cycle sends it again.
       if (failure !== null && this.#lastEvent === type) this.#lastEvent = null
     })
-    this.#last = turn.catch((error: unknown) => this.#parts.log.error('The coordinator could not be notified', error))
-    return this.#last
+    this.#queue = turn.catch((error: unknown) => this.#parts.log.error('The coordinator could not be notified', error))
+    return this.#queue
   }
 
   /** @returns why the event did not arrive, or `null` */

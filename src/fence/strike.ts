@@ -1,5 +1,5 @@
 /**
- * The lease guard may kill the primary while no agent runs. It records that kill, a strike, in the lease file, so that an agent can report later why
+ * The lease guard may kill the primary while no agent runs. It records that kill in the lease file, so that an agent can report later why
  * PostgreSQL ended.
  */
 import { rm, rmdir } from 'node:fs/promises'

@@ -21,7 +21,10 @@ import type { SyncScope } from './sync/scope.ts'
 import { syncStep } from './sync/step.ts'
 import type { Cycle } from './world.ts'
 
-/** A leader passes the lock on when its server is of no use to clients, or on request. A manual failover goes first, because it names the successor. */
+/**
+ * A leader passes the lock on when its server is of no use to clients, or on request. A manual failover goes first, because it names the successor.
+ * Nothing is passed on in the cycle that has won the lock. In this file, a result of `null` means that the cycle goes on.
+ */
 export async function handOverIfDue(c: Cycle, { lock }: Facts): Promise<CycleResult | null> {
   if (lock === 'won') return null
   const unfit = manualFailover(c) ? null : ((await endStalledPrimary(c)) ?? (await endIdlePrimary(c)))
@@ -38,6 +41,7 @@ export async function keepFenced(c: Cycle): Promise<CycleResult | null> {
   return result('demote-fence')
 }
 
+/** The routine cycle of a running primary: it finishes what remains of a promotion, and maintains synchronous replication and the `history` key. */
 export async function serveAsPrimary(
   c: SyncScope &
     Pick<Cycle, 'alarm' | 'slots' | 'dataDirectory' | 'coordinator' | 'probes' | 'actions' | 'wake' | 'problems'>,
@@ -59,7 +63,7 @@ export async function serveAsPrimary(
   return lock === 'won' ? result('acquired-lock') : result('leader-with-lock', c.name)
 }
 
-/** The cycle renews the lock for as long as an action takes, so an action that hangs would block every failover. */
+/** Checks on a long action of the leader. The cycle renews the lock for as long as the action takes, so one that hangs would block every failover. */
 export async function watchLongAction(c: Cycle, { action }: Survey): Promise<CycleResult> {
   // An in-place upgrade handles a failure of its primary itself, so it is not interrupted.
   if (!action || action.kind === 'upgrade') return result('kept-lock-during-action', action?.text ?? '')

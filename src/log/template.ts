@@ -1,3 +1,5 @@
+/* Formats log lines by `log.format`, which is a Python logging template such as `%(asctime)s %(levelname)s: %(message)s`, as in Patroni. */
+
 /** A conversion as in Python's `%(attr)-8s`. */
 export interface Conversion {
   readonly attribute: string

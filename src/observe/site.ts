@@ -25,10 +25,10 @@ import { shifted, type Watch } from './watch.ts'
 
 /*
  * The REST routes of `matriarch observe`, which runs beside Patroni and changes nothing. Any observer serves the dashboard and the whole
- * report, for which it asks the other observers for their measurements (a `Testimony` each).
+ * report, for which it asks the other observers for their measurements.
  */
 
-const ASK_MS = 4000
+const REPORT_LIMIT_MS = 4000
 const PATIENCE_MS = 2000
 const PAGE_PATHS = ['', '/', '/state', '/member', '/journal', '/history'].map((path) => `/dashboard${path}`)
 
@@ -37,7 +37,7 @@ export function siteOf(watch: Watch): ReadOnlySite {
   const open = (handler: ReadingHandler): Route<ReadingControl> => ({ handler, guard: null, readsBody: false })
   const guarded = (handler: ReadingHandler): Route<ReadingControl> => ({ ...open(handler), guard: 'members-of-view' })
   const report: ReadingHandler = async ({ query }, call) => {
-    const found = await within(call, ASK_MS, (budget) => gather(watch, call, budget))
+    const found = await within(call, REPORT_LIMIT_MS, (budget) => gatherReport(watch, call, budget))
     return query.get('format') === 'json' ? json(200, found) : text(200, reportText(found))
   }
   const { name, scope } = watch.ports
@@ -46,7 +46,7 @@ export function siteOf(watch: Watch): ReadOnlySite {
     routes: new Map([
       ...PAGE_PATHS.map((path) => [path, open(dashboard)] as const),
       ['/report', open(report)],
-      ['/report/member', open(() => json(200, { name, scope, ...testimonyOf(watch) }))],
+      ['/report/member', open(() => json(200, { name, scope, ...ownMeasurements(watch) }))],
       ['/metrics', open((_request, call) => metrics(watch, call))],
       ['/liveness', open(() => bare(200))],
       ['/journal', open(journal)],
@@ -57,7 +57,7 @@ export function siteOf(watch: Watch): ReadOnlySite {
   }
 }
 
-function testimonyOf({ recorder, ports, troubles, file, settings, latentFaults }: Watch): Testimony {
+function ownMeasurements({ recorder, ports, troubles, file, settings, latentFaults }: Watch): Testimony {
   return {
     ...recorder.measured(ports.clock.now()),
     troubles: [...troubles].map(([what, trouble]) => `${what}: ${trouble}`),
@@ -68,17 +68,18 @@ function testimonyOf({ recorder, ports, troubles, file, settings, latentFaults }
   }
 }
 
-async function gather(watch: Watch, { control: { insight } }: ReadingCall, budget: Budget): Promise<Report> {
+async function gatherReport(watch: Watch, { control: { insight } }: ReadingCall, budget: Budget): Promise<Report> {
   const { view, settings, dynamic } = watch
   const { name: teller, scope, clock, portOffset, get } = watch.ports
   const ask = async (apiUrl: string | null, endpoint: string): Promise<MemberReply> =>
     apiUrl === null ? { kind: 'silent', reason: 'it has no REST address' } : get(apiUrl, { endpoint }, budget)
   const members = (view?.members ?? []).map(({ name, data }) => ({ name, apiUrl: data.apiUrl }))
+  // `teller` is this observer's own member, which compiles the report.
   const others = new Map([...insight.lostMembers(), ...members].map(({ name, apiUrl }) => [name, apiUrl]))
   others.delete(teller)
   const asked = [...others].map(async ([name, apiUrl]) => {
-    const said = readTestimony(await ask(apiUrl, 'report/member'), name, scope)
-    return [name, said] as const
+    const measurements = parseMeasurements(await ask(apiUrl, 'report/member'), name, scope)
+    return [name, measurements] as const
   })
   const statuses = members.map(async ({ apiUrl }) => {
     const reply = await ask(apiUrl && shifted(apiUrl, -portOffset), 'patroni')
@@ -86,7 +87,7 @@ async function gather(watch: Watch, { control: { insight } }: ReadingCall, budge
   })
   // This observer's measurements are taken before the wait for silent members, so that they are of the same moment as the other observers'
   // answers.
-  const [wallMs, own] = [clock.wallMs(), testimonyOf(watch)]
+  const [wallMs, own] = [clock.wallMs(), ownMeasurements(watch)]
   const [observers, answers] = await Promise.all([Promise.all(asked), Promise.all(statuses)])
   const cluster = view && {
     members: migratingMembersOf(view, settings, answers),
@@ -102,7 +103,7 @@ function whyNot(reply: MemberReply): string {
   return reply.kind === 'silent' ? reply.reason : `its answer, HTTP ${reply.status}, is not the expected one`
 }
 
-function readTestimony(reply: MemberReply, name: string, scope: string): Testimony | string {
+function parseMeasurements(reply: MemberReply, name: string, scope: string): Testimony | string {
   const document = documentOf(reply)
   const measured = document?.['name'] === name && document['scope'] === scope ? readMeasured(document) : null
   if (!measured) return whyNot(reply)
@@ -123,7 +124,7 @@ function readTestimony(reply: MemberReply, name: string, scope: string): Testimo
  * metrics, such as those of disks, slots and synchronous standbys, are served beside the observer's own.
  */
 async function metrics({ recorder, ports }: Watch, call: ReadingCall): Promise<ReturnType<typeof text>> {
-  const look = await call.observer.recent(call.status, PATIENCE_MS)
+  const serverSample = await call.observer.recent(call.status, PATIENCE_MS)
   const { silences, heartbeatMs, dcsGapMs } = recorder.measured(ports.clock.now())
   const longestMs = silences[0]?.ms ?? null
   const safeMs = longestMs === null ? null : smallestSafeTimeoutMs(longestMs)
@@ -137,7 +138,7 @@ async function metrics({ recorder, ports }: Watch, call: ReadingCall): Promise<R
     ...METRICS.filter(({ name }) => name.startsWith('matriarch_')),
     ...own.map(([name, help, ms]) => gauge(`matriarch_${name}_seconds`, help, () => ms && Math.round(ms) / 1000)),
   ]
-  const picture = takePicture({ ...call.status, name: ports.name }, look)
+  const picture = takePicture({ ...call.status, name: ports.name }, serverSample)
   const outlook = { disks: ports.host.disks(), successors: null, leaseLeftMs: null }
   return { status: 200, shape: 'metrics', body: metricsText(picture, outlook, shown) }
 }

@@ -1,3 +1,7 @@
+/*
+ * The entry of the Kubernetes operator. It reads its settings, waits until it holds the Kubernetes Lease, so that only one replica acts, and then
+ * runs the controller. `Vitals` answers its probes and metrics.
+ */
 import { createHash } from 'node:crypto'
 import { hostname } from 'node:os'
 import { errorText } from '../cluster/text/error-text.ts'
@@ -89,24 +93,24 @@ async function perform(args: readonly string[]): Promise<number> {
   const address = process.env['OPERATOR_LISTEN']
   if (address) await serveVitals(address, vitals)
   const api = connect(log, end.signal)
-  const own = process.env['OPERATOR_NAMESPACE'] || process.env['POD_NAMESPACE'] || 'default'
-  const settings = await readSettings(api, own, log, end.signal)
+  const ownNamespace = process.env['OPERATOR_NAMESPACE'] || process.env['POD_NAMESPACE'] || 'default'
+  const settings = await readSettings(api, ownNamespace, log, end.signal)
   if (settings === null) return logging.flush().then(() => 1)
   isDebugging = settings.debug_logging
-  const watched = process.env['WATCHED_NAMESPACE'] || settings.watched_namespace || own
+  const watched = process.env['WATCHED_NAMESPACE'] || settings.watched_namespace || ownNamespace
   const namespaces = watched === '*' ? [''] : watched.split(/[\s,]+/).filter(Boolean)
   const controllerId = process.env['CONTROLLER_ID'] ?? ''
   const common = { api, clock: systemClock, log, settings, vitals }
   log.info(`Matriarch's operator ${VERSION} manages clusters in ${watched === '*' ? 'all namespaces' : watched}`)
   // Operators with the same clusters share a Lease.
-  const share = createHash('sha256').update(`${controllerId} ${watched}`).digest('hex').slice(0, 8)
-  const versions = await imageVersions(api, settings, own, budgetOf(systemClock, START_MS, end.signal))
+  const leaseSuffix = createHash('sha256').update(`${controllerId} ${watched}`).digest('hex').slice(0, 8)
+  const versions = await imageVersions(api, settings, ownNamespace, budgetOf(systemClock, START_MS, end.signal))
   // Only an operator without `CONTROLLER_ID` publishes its image's PostgreSQL versions. They are for the form of `kubectl matriarch ui`, which
   // creates clusters without a controller annotation.
   const annotations = { [IMAGE_VERSIONS]: (controllerId === '' && versions.join()) || null }
   const lease = new Lease(
     { ...common, identity: hostname(), annotations },
-    { namespace: own, name: `postgres-operator-${share}` },
+    { namespace: ownNamespace, name: `postgres-operator-${leaseSuffix}` },
   )
   const work = (held: AbortSignal): Promise<void> =>
     new Controller({
@@ -137,7 +141,7 @@ function connect(log: Log, closing: AbortSignal): KubernetesApi {
     log,
     timing: () => TIMING,
     meaning: (answer) => {
-      // The token may have been rotated, so `doubt` makes the connection read its credentials again.
+      // The token may have been rotated, so the connection has to read its credentials again.
       if (answer.status === 401) connection.doubt()
       return operatorMeaning(answer)
     },
@@ -152,16 +156,21 @@ function connect(log: Log, closing: AbortSignal): KubernetesApi {
 }
 
 /** @returns `null` if the settings cannot be read, since falling back to the defaults might replace every pod */
-async function readSettings(api: KubernetesApi, own: string, log: Log, signal: AbortSignal): Promise<Settings | null> {
+async function readSettings(
+  api: KubernetesApi,
+  ownNamespace: string,
+  log: Log,
+  signal: AbortSignal,
+): Promise<Settings | null> {
   const object = process.env['POSTGRES_OPERATOR_CONFIGURATION_OBJECT'] ?? ''
   const map = process.env['CONFIG_MAP_NAME'] ?? ''
   let document: JsonObject = {}
   if (object !== '' || map !== '') {
-    const [namespace = '', name = ''] = map.includes('/') ? map.split('/') : [own, map]
+    const [namespace = '', name = ''] = map.includes('/') ? map.split('/') : [ownNamespace, map]
     const reference =
       object === ''
         ? { apiVersion: 'v1', kind: 'ConfigMap', namespace, name }
-        : { apiVersion: API_VERSION, kind: 'OperatorConfiguration', namespace: own, name: object }
+        : { apiVersion: API_VERSION, kind: 'OperatorConfiguration', namespace: ownNamespace, name: object }
     const found = await api.get(reference, budgetOf(systemClock, START_MS, signal))
     if (found.kind !== 'done') {
       const reason = found.kind === 'absent' ? 'not found' : found.reason
@@ -177,7 +186,7 @@ async function readSettings(api: KubernetesApi, own: string, log: Log, signal: A
   if (!settings.enable_finalizers) log.warning('enable_finalizers is false: the volumes of a deleted cluster remain.')
   for (const { key, message } of problems) log.error(`Setting ${key} ${message}. Its default value is used.`)
   if (unknown.length > 0) log.warning(`Settings that are not supported, and ignored: ${unknown.join(', ')}`)
-  return { ...settings, operator_namespace: settings.operator_namespace || own }
+  return { ...settings, operator_namespace: settings.operator_namespace || ownNamespace }
 }
 
 perform(process.argv.slice(2))

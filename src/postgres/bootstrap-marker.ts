@@ -64,7 +64,8 @@ export class BootstrapMarker {
       // A bootstrap can also fail after its setup has removed the marker, so the marker is written again.
       await note().write(made.work)
       const isOwn = made.work.control === (await controlIdentity(dataDir))
-      if (made.isByInitdb && isOwn && !isRunning && (await this.#empty(dataDir))) return await note().remove()
+      if (made.isByInitdb && isOwn && !isRunning && (await this.#deleteInitdbFiles(dataDir)))
+        return await note().remove()
     } catch (error) {
       log.error(`The data in ${dataDir} could not be cleared away: ${errorText(error)}`)
     }
@@ -72,7 +73,7 @@ export class BootstrapMarker {
   }
 
   /** Deletes what initdb has made, but not the directories, which may be mount points or link targets. @returns whether `dataDir` is empty now */
-  async #empty(dataDir: string): Promise<boolean> {
+  async #deleteInitdbFiles(dataDir: string): Promise<boolean> {
     const places = await linkedPlaces(dataDir)
     // The other directories were empty before initdb, but the directory of a tablespace may also hold files that the bootstrap did not make.
     if (places.some(({ link }) => link.startsWith(join(dataDir, 'pg_tblspc')))) return false

@@ -8,7 +8,10 @@ const AGAIN_MS = 500
 const AGAIN_MAX_MS = 5000
 const NEVER = new AbortController().signal
 
-/** Runs the router's orders to one PgBouncer or HAProxy in sequence, and retries the latest order until it succeeds. */
+/**
+ * Runs the router's commands (orders) to one PgBouncer or HAProxy in sequence. The latest is retried until it succeeds, because clients would
+ * otherwise stay on a former primary.
+ */
 export class Insistence {
   readonly #parts: { readonly clock: Clock; readonly log: Log }
   /** How the proxy is named in the log. */
@@ -36,7 +39,7 @@ export class Insistence {
   async carryOut(work: () => Promise<void>): Promise<boolean> {
     this.#orders += 1
     const order = this.#orders
-    if (await this.#inTurn(() => this.#attempt(work))) return true
+    if (await this.#enqueue(() => this.#attempt(work))) return true
     void this.#retry(work, order)
     return false
   }
@@ -47,7 +50,7 @@ export class Insistence {
    */
   carryOutOnce<T>(work: () => Promise<T>): Promise<T> {
     this.#orders += 1
-    return this.#inTurn(work)
+    return this.#enqueue(work)
   }
 
   /** Ends the retries. */
@@ -55,17 +58,17 @@ export class Insistence {
     this.#orders += 1
   }
 
-  #inTurn<T>(work: () => Promise<T>): Promise<T> {
+  #enqueue<T>(work: () => Promise<T>): Promise<T> {
     const attempt = this.#attempts.then(work)
     this.#attempts = attempt.catch(() => undefined)
     return attempt
   }
 
   async #retry(work: () => Promise<void>, order: number): Promise<void> {
-    const isOver = (): boolean => order !== this.#orders
+    const isSuperseded = (): boolean => order !== this.#orders
     for (let failures = 0; ; failures += 1) {
       await this.#parts.clock.sleep(backoff(AGAIN_MS, AGAIN_MAX_MS, failures), NEVER)
-      if (await this.#inTurn(async () => isOver() || (await this.#attempt(work)))) return
+      if (await this.#enqueue(async () => isSuperseded() || (await this.#attempt(work)))) return
     }
   }
 

@@ -25,14 +25,17 @@ const FIRST_RETRY_MS = 1000
 const LONGEST_RETRY_MS = 60_000
 const NEVER = new AbortController().signal
 
-/** The virtual IP, which this host has while its server takes writes. */
+/**
+ * Adds the virtual IP to this host while its server takes writes, and removes it otherwise. Changes run one at a time. With fast failover the address
+ * gets a kernel lifetime that follows the peer lease, the primary's short lease from its replicas.
+ */
 export class VirtualAddress {
   readonly #address: VirtualIpConfig
   readonly #tools: NetworkTools
   readonly #clock: Clock
   readonly #log: Log
   /** It is `null` while unknown, because an earlier agent may have left the address here. */
-  #isHere: boolean | null = null
+  #isAssigned: boolean | null = null
   #isWanted = false
   /** Set if the last change of the address has failed. */
   #failure: { readonly text: string; readonly at: Instant; readonly retryMs: number } | null = null
@@ -60,13 +63,13 @@ export class VirtualAddress {
   async retry(): Promise<void> {
     const failure = this.#failure
     if (this.#work || !failure || elapsedMs(failure.at, this.#clock.now()) < failure.retryMs) return
-    this.#isHere = null
+    this.#isAssigned = null
     await this.follow(this.#isWanted)
   }
 
   /** With a peer lease the address expires by itself. Otherwise a dead or frozen agent would leave it answering ARP beside the next primary. */
   holdUntil(leaseEnd: Instant): void {
-    if (this.#work || !this.#isHere || this.#failure || leaseEnd <= (this.#expiresAt ?? LONG_AGO)) return
+    if (this.#work || !this.#isAssigned || this.#failure || leaseEnd <= (this.#expiresAt ?? LONG_AGO)) return
     const now = this.#clock.now()
     if (leaseEnd <= now) return
     const seconds = Math.ceil((elapsedMs(now, leaseEnd) + LIFETIME_MARGIN_MS) / 1000)
@@ -78,28 +81,29 @@ export class VirtualAddress {
   async holdForGood(): Promise<void> {
     if (this.#expiresAt === null) return
     await this.#work
-    if (this.#isHere) this.#isHere = null
+    if (this.#isAssigned) this.#isAssigned = null
     await this.follow(this.#isWanted)
   }
 
   async #adjust(): Promise<void> {
-    while (this.#isHere !== this.#isWanted) {
+    while (this.#isAssigned !== this.#isWanted) {
       const isWanted = this.#isWanted
       const { ip, prefix, device } = this.#address
-      const hasNoLifetimeLeft = this.#expiresAt === null || this.#expiresAt <= this.#clock.now()
+      // While a lifetime still runs, the address is already here, so adding it again needs neither a log line nor an announcement.
+      const isNewAssignment = this.#expiresAt === null || this.#expiresAt <= this.#clock.now()
       this.#expiresAt = null
       try {
         if (isWanted) await this.#tools.add(this.#address)
         else await this.#tools.remove(this.#address)
         this.#failure = null
-        if (isWanted ? hasNoLifetimeLeft : this.#isHere)
+        if (isWanted ? isNewAssignment : this.#isAssigned)
           this.#log.info(`${ip}/${prefix} is ${isWanted ? 'at' : 'no more at'} ${device}`)
-        if (isWanted && hasNoLifetimeLeft) void this.#announce()
+        if (isWanted && isNewAssignment) void this.#announce()
       } catch (error) {
         const reason = errorText(error).trim()
         this.#noteFailure(`${ip}/${prefix} cannot be ${isWanted ? 'added to' : 'removed from'} ${device}: ${reason}`)
       }
-      this.#isHere = isWanted
+      this.#isAssigned = isWanted
     }
   }
 

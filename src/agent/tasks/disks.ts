@@ -67,12 +67,13 @@ export class Disks {
     return { problem: diskProblem(this.#found.filter(({ of }) => of !== 'raft' || !isRaftDiskReported)) ?? inodes }
   }
 
+  /** Measures the space that files outside the data directory use. That is slow, so it is done only while the disk is nearly full. */
   #usedByOthers(now: Instant, disk: Space, hasWal: boolean): Pick<DiskSpace, 'otherBytes'> {
     if (disk.of !== 'data') return {}
-    const isTight = (freeBytes: number): boolean =>
+    const isNearlyFull = (freeBytes: number): boolean =>
       freeBytes < disk.totalBytes * NEARLY_FULL || diskProblem([{ ...disk, freeBytes }]) !== null
-    if (!isTight(disk.freeBytes / 2)) this.#otherFiles.forget()
-    const otherBytes = isTight(disk.freeBytes)
+    if (!isNearlyFull(disk.freeBytes / 2)) this.#otherFiles.forget()
+    const otherBytes = isNearlyFull(disk.freeBytes)
       ? this.#otherFiles.bytes(now, this.#config().postgresql.dataDir, hasWal)
       : null
     return otherBytes === null ? {} : { otherBytes }
@@ -110,7 +111,7 @@ async function deviceOf(path: string | null): Promise<number | null> {
   return path === null ? null : ((await stat(path).catch(() => null))?.dev ?? null)
 }
 
-const WORDS = {
+const PROBLEM_PHRASES = {
   data: ['its data directory', 'PostgreSQL cannot write. Never delete files in pg_wal', 'PostgreSQL ends'],
   wal: ['its WAL (pg_wal)', 'PostgreSQL cannot write. Never delete files in pg_wal', 'PostgreSQL ends'],
   raft: ['its Raft log (raft.data_dir)', 'or this member loses the DCS', 'this member loses the DCS'],
@@ -119,7 +120,7 @@ const WORDS = {
 /** The text has no figures, because it is published in the member key, which would otherwise be rewritten in every cycle. */
 export function diskProblem(disks: readonly Space[]): Reasoned | null {
   for (const { of, freeBytes, totalBytes } of disks) {
-    const [what, effect, risk] = WORDS[of]
+    const [what, effect, risk] = PROBLEM_PHRASES[of]
     const reasons = of === 'raft' ? [] : (['disk_of_postgres'] as const)
     if (freeBytes < FULL_BYTES)
       return { text: `the disk of ${what} is full: make room, ${effect}`, reasons: [...reasons, 'no_space'] }
@@ -134,7 +135,7 @@ async function inodeProblem(paths: Readonly<Record<'data' | 'wal', string>>): Pr
     const found = await statfs(paths[kind]).catch(() => null)
     const lack = inodeLack(found)
     if (lack === null) continue
-    const text = `the disk of ${WORDS[kind][0]} ${lack}: move other files away (see df -i). Never delete files in pg_wal`
+    const text = `the disk of ${PROBLEM_PHRASES[kind][0]} ${lack}: move other files away (see df -i). Never delete files in pg_wal`
     return { text, reasons: found?.ffree === 0 ? ['disk_of_postgres', 'no_inodes'] : ['disk_of_postgres'] }
   }
   return null

@@ -19,7 +19,7 @@ export interface Living {
  * Maps each timeline of a history to the switch with which it began. The lines are parsed one by one to get each switchpoint as the file has it,
  * because that is what identifies a timeline. Given the whole file, `parseTimelineHistory` may lower switchpoints (see `withRealEnds`).
  */
-function beginnings(last: Timeline, history: string): ReadonlyMap<Timeline, TimelineSwitch> {
+function switchesByNewTimeline(last: Timeline, history: string): ReadonlyMap<Timeline, TimelineSwitch> {
   const lines = history.split('\n').flatMap((line) => parseTimelineHistory(line))
   return new Map(lines.map((line, i) => [lines[i + 1]?.timeline ?? last, line]))
 }
@@ -29,13 +29,13 @@ function beginnings(last: Timeline, history: string): ReadonlyMap<Timeline, Time
  * that began at the same position and with the same ID as the cluster's.
  * @returns a description of the abandoned WAL in the archive, or `null` if nothing is proved to be harmful
  */
-export function abandonedIn({ runs, histories, segmentBytes }: WalArchive, living: Living): string | null {
+export function abandonedIn({ runs, histories, segmentBytes }: WalArchive, current: Living): string | null {
   const archived = [...runs.keys(), ...histories.keys()]
-  const later = archived.find((one) => one > living.timeline)
-  if (later !== undefined) return `it has timeline ${later}, and the cluster is on timeline ${living.timeline}`
-  const own = beginnings(living.timeline, living.history)
+  const later = archived.find((one) => one > current.timeline)
+  if (later !== undefined) return `it has timeline ${later}, and the cluster is on timeline ${current.timeline}`
+  const own = switchesByNewTimeline(current.timeline, current.history)
   for (const [last, history] of histories)
-    for (const [begun, theirs] of beginnings(last, history)) {
+    for (const [begun, theirs] of switchesByNewTimeline(last, history)) {
       const ours = own.get(begun)
       if (ours && (ours.timeline !== theirs.timeline || ours.switchpoint !== theirs.switchpoint))
         return `its timeline ${begun} is not the cluster's timeline ${begun}`

@@ -25,7 +25,7 @@ export interface WalVerdict {
  * A backup that fails its restore test is replaced by a new one, but not after this many in a row have failed. Corruption in the database makes every
  * new backup fail. If retention keeps a fixed number of backups, further replacements would then push out the last good ones.
  */
-const USELESS_IN_A_ROW_MAX = 2
+const UNRESTORABLE_IN_A_ROW_MAX = 2
 
 /** The backup that is due now, or else the next one. `sinceMs` is the time for which the backup was scheduled. */
 export type Due =
@@ -84,12 +84,12 @@ function dueRepair(all: readonly Backup[], wal: WalVerdict | null): Extract<Due,
   if (!newest || newest.hasErrors) return null
   const sound = new Set(soundBackups(backups))
   const brokenSinceMs = wal?.brokenSinceMs ?? null
-  const counts = (backup: Backup): boolean =>
+  const isRestorable = (backup: Backup): boolean =>
     sound.has(backup) && (brokenSinceMs === null || wal?.restorable.has(backup.label) === true)
-  if (counts(newest))
+  if (isRestorable(newest))
     return brokenSinceMs === null ? null : { kind: 'backup', type: 'incremental', sinceMs: brokenSinceMs }
-  const useless = backups.slice(backups.findLastIndex(counts) + 1).filter(({ type }) => type === 'full')
-  if (useless.length >= USELESS_IN_A_ROW_MAX) return null
+  const unrestorable = backups.slice(backups.findLastIndex(isRestorable) + 1).filter(({ type }) => type === 'full')
+  if (unrestorable.length >= UNRESTORABLE_IN_A_ROW_MAX) return null
   return { kind: 'backup', type: 'full', sinceMs: newest.test?.atMs ?? newest.stopMs }
 }
 

@@ -46,7 +46,11 @@ const TIMELINES_AHEAD = 3
  */
 const DELTAS_MAX = 1000
 /** A backup that was made on a replica has the replica's settings, which these values override. */
-const NO_REPLICA = { archive_cleanup_command: '', recovery_end_command: '', recovery_min_apply_delay: '0' }
+const WITHOUT_REPLICA_SETTINGS = {
+  archive_cleanup_command: '',
+  recovery_end_command: '',
+  recovery_min_apply_delay: '0',
+}
 const TABLESPACES =
   'the backup has tablespaces, and WAL-G would write them over those of the cluster. Restore it by hand on another host: wal-g backup-fetch'
 
@@ -66,9 +70,9 @@ export class WalG implements BackupTool {
   }
 
   async list(signal: AbortSignal): Promise<RepositoryOutcome<WalGRepository>> {
-    const outcome = await this.#details(signal)
+    const outcome = await this.#listWithDetails(signal)
     if (outcome.kind === 'failed') return { kind: 'unknown', reason: outcome.reason }
-    const repository = parseWalGRepository(outcome.output, await this.#tests(signal))
+    const repository = parseWalGRepository(outcome.output, await this.#readTestResults(signal))
     return repository ? { kind: 'read', repository } : { kind: 'unknown', reason: 'its answer cannot be understood' }
   }
 
@@ -124,13 +128,13 @@ export class WalG implements BackupTool {
   async restore({ into, backup, until, timeline }: RestoreRequest, signal: AbortSignal): Promise<RestoreOutcome> {
     const sentinel = await this.#ask(['st', 'cat', `basebackups_005/${backup.label}_backup_stop_sentinel.json`], signal)
     if (sentinel.kind === 'failed') return sentinel
-    const isScattered = hasTablespaces(sentinel.output)
-    if (isScattered === null) return { kind: 'failed', reason: `the description of ${backup.label} cannot be read` }
-    if (isScattered) return { kind: 'refused', reason: TABLESPACES }
+    const usesTablespaces = hasTablespaces(sentinel.output)
+    if (usesTablespaces === null) return { kind: 'failed', reason: `the description of ${backup.label} cannot be read` }
+    if (usesTablespaces) return { kind: 'refused', reason: TABLESPACES }
     const fetched = await this.fetch(backup, into, signal)
     if (fetched.kind === 'failed') return fetched
     const settings = {
-      ...NO_REPLICA,
+      ...WITHOUT_REPLICA_SETTINGS,
       archive_mode: 'off',
       restore_command: strictRestoreCommand(this.name, this.#command, this.stanza, backup.gapAt),
       ...target(until),
@@ -145,7 +149,7 @@ export class WalG implements BackupTool {
   }
 
   async noteTest({ label }: WhichBackup, test: NonNullable<Backup['test']>, signal: AbortSignal): Promise<ToolOutcome> {
-    const earlier = Object.entries(await this.#tests(signal)).slice(-TESTS_MAX)
+    const earlier = Object.entries(await this.#readTestResults(signal)).slice(-TESTS_MAX)
     const input = JSON.stringify({ ...Object.fromEntries(earlier), [label]: printTest(test) })
     const words = ['st', 'put', '--force', '--no-compress', '--no-encrypt', '--read-stdin', TESTS_FILE]
     return runTool([...this.#command, ...words], { limitMs: QUESTION_LIMIT_MS, signal, input })
@@ -155,7 +159,7 @@ export class WalG implements BackupTool {
    * WAL-G lists no details at all if one backup lacks them, such as a backup of WAL-E or one whose deletion was interrupted. That must not
    * stop all backups and restores, so the other backups are then read one by one.
    */
-  async #details(signal: AbortSignal): Promise<ToolOutcome> {
+  async #listWithDetails(signal: AbortSignal): Promise<ToolOutcome> {
     const names = await this.#ask(['backup-list', '--json'], signal)
     if (names.kind === 'failed') return names
     const all = await this.#ask(['backup-list', '--json', '--detail'], signal)
@@ -171,7 +175,7 @@ export class WalG implements BackupTool {
   }
 
   /** Reads the results of the restore tests. A missing or damaged file only costs one more restore test. */
-  async #tests(signal: AbortSignal): Promise<JsonObject> {
+  async #readTestResults(signal: AbortSignal): Promise<JsonObject> {
     const outcome = await this.#ask(['st', 'cat', TESTS_FILE], signal)
     const document = outcome.kind === 'done' ? parseJson(outcome.output) : null
     return isObject(document) ? document : {}

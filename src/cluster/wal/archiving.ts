@@ -80,13 +80,13 @@ export function oldestUnarchived(
 ): string {
   const { segmentBytes, lastArchived, lastFailed } = facts
   const id = timelineHex(now.timeline)
-  const own = (file: string | undefined): number | null =>
+  const numberOnOwnTimeline = (file: string | undefined): number | null =>
     file?.startsWith(id) && SEGMENT_NAME.test(file) ? segmentNumber(file, segmentBytes) : null
-  const archived = own(lastArchived?.file)
-  const refused = isArchiverFailing(facts) ? own(lastFailed?.file) : null
+  const archived = numberOnOwnTimeline(lastArchived?.file)
+  const refused = isArchiverFailing(facts) ? numberOnOwnTimeline(lastFailed?.file) : null
   // A `.backup` file is named after the segment in which the backup began. So it only shows that at least the WAL up to that segment is archived.
-  const backup = lastArchived?.file.endsWith('.backup') ? own(lastArchived.file.slice(0, 24)) : null
-  const known = backup === null ? own(before) : Math.max(backup + 1, own(before) ?? 0)
+  const backup = lastArchived?.file.endsWith('.backup') ? numberOnOwnTimeline(lastArchived.file.slice(0, 24)) : null
+  const known = backup === null ? numberOnOwnTimeline(before) : Math.max(backup + 1, numberOnOwnTimeline(before) ?? 0)
   const oldest = refused ?? (archived === null ? known : archived + 1)
   return segmentName(id, oldest ?? Math.floor(now.lsn / segmentBytes), segmentBytes)
 }

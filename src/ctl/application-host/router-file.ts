@@ -1,4 +1,5 @@
-// Reads from the file of `matriarch router` where the members are, and how to verify them. The router's credentials are never read, because every
+// An application host has no agent and no access to the DCS, so `matriarchctl` uses the configuration file of `matriarch router` there.
+// It reads where the members are, and how to verify their certificates. The router's credentials are never read, because every
 // request that is made with this file is one that the members answer without a password.
 import { isObject, type JsonObject } from '../../cluster/text/json.ts'
 import { namesText } from '../../cluster/text/quantities.ts'

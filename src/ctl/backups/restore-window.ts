@@ -1,3 +1,7 @@
+/*
+ * The recovery window is the set of moments that a backup and unbroken archived WAL can reach. A restore to another moment would fail only after the
+ * long copy, so it is refused beforehand.
+ */
 import { ArchiveReader, type ReadingHost } from '../../backup/archive-reader.ts'
 import type { Backup, Repository } from '../../backup/core/repository.ts'
 import { soundBackups } from '../../backup/core/sound.ts'
@@ -16,12 +20,13 @@ export const OUTSIDE_WINDOW_OPTION = flag(
   'Try a moment outside the recovery window, or a backup that failed its restore test',
 )
 
-interface Wanted {
+interface RestoreRequest {
   readonly tool: BackupTool
   readonly repository: Repository
   readonly histories: Histories
   /** The recovery target time, or `null` for the end of the archive. */
   readonly atMs: number | null
+  /** The timeline that the restore follows. */
   readonly followed: Timeline
   /** The cluster's current timeline, which a restore has to reach in order to lose no commit. If it is `null`, `followed` is used instead. */
   readonly present: Timeline | null
@@ -41,7 +46,7 @@ const ANYWAY = 'See matriarchctl backups. To try all the same: --outside-window'
  * Checks a restore against the recovery window, before anything is written.
  * @throws {CtlError} if the recovery target time is outside the window
  */
-export async function reachOf(session: Session, wanted: Wanted): Promise<Reach> {
+export async function reachOf(session: Session, wanted: RestoreRequest): Promise<Reach> {
   const { tool, repository, histories, atMs, host } = wanted
   const { signal } = session
   const reader = new ArchiveReader()

@@ -20,7 +20,7 @@ import { presentTrouble } from '../why/present-trouble.ts'
 /** At most this many other incidents are listed below the one that is explained. */
 const OTHERS_MAX = 5
 
-/** Explains what happened and why. It merges the journals of all members, and divides their events into incidents, which the code calls stories. */
+/** Explains what happened and why. It merges the journals of all members, and divides their events into incidents (`stories` in the JSON). */
 export default defineCommand({
   description:
     'Explain the last failover, switchover, demotion, refusal or restart: the observations, the deciding rule, the other candidates and the duration.',
@@ -32,23 +32,32 @@ export default defineCommand({
   },
   async run(session, args, { group, json, since }) {
     const { terminal, clock } = session
-    const sinceMs = since === null ? null : moment(since, clock.wallMs())
+    const sinceMs = since === null ? null : parseSince(since, clock.wallMs())
     const name = clusterName(session, args.cluster)
-    const now = await presentState(session, name, groupOrConfigured(session, group))
+    const present = await presentState(session, name, groupOrConfigured(session, group))
     const [{ journals, withoutJournal }, trouble] = await Promise.all([
-      readJournals(session, now.members, sinceMs),
-      json ? '' : presentTrouble(session, now.members),
+      readJournals(session, present.members, sinceMs),
+      json ? '' : presentTrouble(session, present.members),
     ])
     const storiesOfListed = findStories(mergedEvents(journals))
     // A former leader's journal says why it stepped down, so that member is looked for even if it has no key in the DCS.
-    const isMissing = formerLeaders(storiesOfListed).some((member) => !now.members.some((one) => one.name === member))
-    const outside = isMissing ? await membersOutsideStore(session, name, groupOrConfigured(session, group), now) : []
-    const more = outside.length > 0 ? (await readJournals(session, outside, sinceMs)).journals : []
-    const found = more.length > 0 ? findStories(mergedEvents([...journals, ...more])) : storiesOfListed
+    const isFormerLeaderUnlisted = formerLeaders(storiesOfListed).some(
+      (member) => !present.members.some((one) => one.name === member),
+    )
+    const unlistedMembers = isFormerLeaderUnlisted
+      ? await membersOutsideStore(session, name, groupOrConfigured(session, group), present)
+      : []
+    const unlistedJournals =
+      unlistedMembers.length > 0 ? (await readJournals(session, unlistedMembers, sinceMs)).journals : []
+    const found =
+      unlistedJournals.length > 0 ? findStories(mergedEvents([...journals, ...unlistedJournals])) : storiesOfListed
     const main = lastThatMatters(found)
     const stories = sinceMs === null ? (main ? [main] : []) : found.filter(({ until }) => until >= sinceMs)
     const gone = formerLeaders(stories)
-      .filter((member) => !now.members.some((one) => one.name === member) && !more.some((one) => one.member === member))
+      .filter(
+        (member) =>
+          !present.members.some((one) => one.name === member) && !unlistedJournals.some((one) => one.member === member),
+      )
       .map((member) => ({
         member,
         reason: 'it is not in the DCS now, so its agent does not run or does not reach the DCS',
@@ -64,20 +73,22 @@ export default defineCommand({
       terminal.write(`${JSON.stringify(JSON.parse(printJson(document)), null, 2)}\n`)
       return
     }
-    terminal.write(`Now: ${now.words(withoutJournal)}\n${trouble}`)
-    for (const { member, reason } of now.namesUnreachableMembers ? [] : missingJournals)
+    terminal.write(`Now: ${present.words(withoutJournal)}\n${trouble}`)
+    for (const { member, reason } of present.namesUnreachableMembers ? [] : missingJournals)
       terminal.write(`${member} gave no journal: ${reason}\n`)
-    if (now.lastLeader && ![...journals, ...more].some(({ member }) => member === now.lastLeader))
-      terminal.write(`${now.lastLeader} led last. Its journal is missing, so the last incident may be missing too.\n`)
-    if (withoutJournal.some(({ member, answers }) => member === now.leader && !answers))
+    if (present.lastLeader && ![...journals, ...unlistedJournals].some(({ member }) => member === present.lastLeader))
       terminal.write(
-        `${now.leader} is the leader, and its agent does not answer. If it is gone, another member takes over when its lease ends.\n`,
+        `${present.lastLeader} led last. Its journal is missing, so the last incident may be missing too.\n`,
+      )
+    if (withoutJournal.some(({ member, answers }) => member === present.leader && !answers))
+      terminal.write(
+        `${present.leader} is the leader, and its agent does not answer. If it is gone, another member takes over when its lease ends.\n`,
       )
     if (stories.length === 0) terminal.write(sinceMs === null ? NOTHING : `Nothing has happened since ${since}.\n`)
     terminal.write(stories.map(storyText).join('\n'))
     // The incident may have ended with another leader than the present one. It is then not the whole explanation.
-    if (main && stories.includes(main) && isOvertaken(main, now.leader))
-      terminal.write(`\n${overtakenWords(now.leader)}\n`)
+    if (main && stories.includes(main) && isOvertaken(main, present.leader))
+      terminal.write(`\n${overtakenWords(present.leader)}\n`)
     const rest = sinceMs === null ? found.filter((one) => one !== main) : []
     // If the list is too long, agent starts are left out. Each reboot causes one, and they must not push a failover out of the list.
     const others = (rest.length > OTHERS_MAX ? rest.filter(({ kind }) => kind !== 'start') : rest).slice(-OTHERS_MAX)
@@ -108,10 +119,10 @@ async function membersOutsideStore(
   session: Session,
   name: string,
   group: number | null,
-  now: PresentState,
+  present: PresentState,
 ): Promise<readonly MemberAddress[]> {
   const { state } = await askAgents(session, name, group)
-  return state?.members.filter((one) => one.answers && !now.members.some((known) => known.name === one.name)) ?? []
+  return state?.members.filter((one) => one.answers && !present.members.some((known) => known.name === one.name)) ?? []
 }
 
 const NOTHING = 'The journals hold no failover, switchover, demotion, refusal or restart.\n'
@@ -169,7 +180,7 @@ function problemWords(name: string, { text }: MemberProblem): string {
 
 const UNITS: Readonly<Record<string, number>> = { s: 1000, m: 60_000, h: 3_600_000, d: 86_400_000 }
 
-function moment(since: string, nowMs: number): number {
+function parseSince(since: string, nowMs: number): number {
   const ago = /^(\d+)\s*([smhd])$/.exec(since)
   if (ago) return nowMs - Number(ago[1]) * (UNITS[ago[2] as string] as number)
   const at = Date.parse(since)

@@ -1,4 +1,5 @@
-// What a drill needs before it begins: its options, its logins, and the reasons why the cluster may not be ready for it.
+// `matriarchctl drill` commits rows while a fault or a switchover happens, and measures the outage and the lost commits. This file has what it needs
+// before it begins: its options, its logins, and the reasons why the cluster may not be ready.
 import { isNofailover } from '../../cluster/keys/tags.ts'
 import { lockOwner } from '../../cluster/keys/view.ts'
 import { memberAddress } from '../../cluster/reports/member-rows.ts'
@@ -67,6 +68,7 @@ export interface Logins {
   readonly member: Keywords
   /** The schema for the drill's table. */
   readonly schema: string
+  /** The application's own way to the cluster, from `--via`, such as a pooler. */
   readonly application: {
     readonly label: string
     /** The application's role, if it is not the drill's own. */

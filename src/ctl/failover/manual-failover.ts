@@ -80,7 +80,7 @@ export async function manualFailover(session: Session, options: ManualOptions): 
   session.noteFailure()
 }
 
-/** A formation has a leader in each group, so one group must be chosen. */
+/** A Citus cluster (a formation) has a leader in each group, so one group must be chosen. */
 async function oneGroup(session: Session, snapshot: Snapshot, { force, cluster }: ManualOptions): Promise<Snapshot> {
   if (snapshot.extent !== 'formation') return snapshot
   if (force) throw new CtlError('For Citus clusters the --group must me specified')
@@ -97,6 +97,7 @@ async function decideOrder(session: Session, group: Group, options: ManualOption
     action === 'switchover' && !options.allowUnfit
       ? await fitCandidate(session, group, named, options.site ?? null)
       : named
+  // Without a named candidate, the warning is given for every possible successor.
   for (const name of withOtherAccessRules(group.view).filter((one) => one === (candidate || one)))
     session.log.warning(`pg_hba.conf on ${name} differs from that on ${leader}, so clients may be locked out there`)
   const loss = action === 'failover' ? failoverLoss(group.view, candidate) : null
@@ -211,13 +212,13 @@ async function send(session: Session, group: Group, order: FailoverOrder): Promi
 async function showResult(session: Session, snapshot: Snapshot, text: string): Promise<Snapshot | null> {
   const { terminal, clock, log } = session
   const [{ number }] = snapshot.groups
-  const said = `${printMoment(clock.wallMs())} ${text}\n`
+  const resultLine = `${printMoment(clock.wallMs())} ${text}\n`
   try {
     const after = await readSnapshot(session, snapshot.cluster, number)
-    terminal.write(said + (await memberTable(after)))
+    terminal.write(resultLine + (await memberTable(after)))
     return after
   } catch (error) {
-    terminal.write(said)
+    terminal.write(resultLine)
     log.warning(messageOf(error))
     return null
   }

@@ -16,7 +16,8 @@ import { type Host, suitsStrictMode, synchronousCount, witnessFile } from '../..
 import type { RaftMember } from '../session.ts'
 
 /*
- * Plans the changes when a host joins or leaves. The `pg_hba` rules in the dynamic configuration serve as the list of hosts, because each
+ * Plans `matriarchctl member add`, `remove` and `replace`: the new dynamic configuration, the Raft voters to remove, and the new host's file.
+ * The `pg_hba` rules in the dynamic configuration serve as the list of hosts, because each
  * host has a replication rule for its own address. A new host gets a copy of every rule of the host on which the command runs.
  */
 
@@ -35,6 +36,7 @@ export interface MemberFacts {
   readonly group: readonly RaftMember[]
 }
 
+/** `isWitness`: the joining host only votes in the Raft group, and runs no PostgreSQL. */
 export interface MemberRequest {
   /** The name or the address of the host that leaves. */
   readonly leaving: string | null
@@ -73,9 +75,10 @@ export function planMembers(
   if (named !== null && leaving === null && !isRepeated) return unknownHost(named, facts, known)
   const refusal = (leaving && whyNotLeave(leaving, facts)) ?? (joining && whyNotJoin(joining, leaving, facts))
   if (refusal) return refusal
-  const server = isWitness ? null : joining
-  const kept = rules.filter((rule) => leaving === null || leaving === server?.address || !isFor(rule, leaving))
-  const changed = server && !isRepeated ? kept.flatMap((rule) => withRuleCopy(rule, own.address, server.address)) : kept
+  const joiningServer = isWitness ? null : joining
+  const kept = rules.filter((rule) => leaving === null || leaving === joiningServer?.address || !isFor(rule, leaving))
+  const changed =
+    joiningServer && !isRepeated ? kept.flatMap((rule) => withRuleCopy(rule, own.address, joiningServer.address)) : kept
   const { patch, notes } = countChange(dynamic, hosts.length, hostsIn(changed).length)
   const strict = strictChange(facts, hosts.length, hostsIn(changed).length)
   const leavingVoters = group.filter((one) => voterHost(one) === leaving).map((one) => one.address)
@@ -258,7 +261,7 @@ function joiningFile(
   voters: readonly RaftMember[],
   dynamic: JsonObject,
 ): JsonObject {
-  const moved = (section: string, key: string): JsonObject => {
+  const withNewAddress = (section: string, key: string): JsonObject => {
     const { host: old, port } = splitHostPort(textAt(file, [section, key]), null)
     if (old === own.address) return { [key]: joinHostPort(host.address, port) }
     return old === '0.0.0.0' && host.address.includes(':') ? { [key]: `*:${port}` } : {}
@@ -270,16 +273,16 @@ function joiningFile(
     // `tags` and `site` are not copied, because they describe one host.
     tags: null,
     site: null,
-    restapi: { ...moved('restapi', 'listen'), ...moved('restapi', 'connect_address') },
+    restapi: { ...withNewAddress('restapi', 'listen'), ...withNewAddress('restapi', 'connect_address') },
     raft: {
-      ...moved('raft', 'bind_addr'),
+      ...withNewAddress('raft', 'bind_addr'),
       self_addr: self,
       partner_addrs: [...voters.map((one) => one.address), self],
     },
     postgresql: {
-      ...moved('postgresql', 'listen'),
-      ...moved('postgresql', 'connect_address'),
-      ...moved('postgresql', 'proxy_address'),
+      ...withNewAddress('postgresql', 'listen'),
+      ...withNewAddress('postgresql', 'connect_address'),
+      ...withNewAddress('postgresql', 'proxy_address'),
     },
   })
   const bootstrap = isObject(file['bootstrap']) ? file['bootstrap'] : {}

@@ -175,10 +175,10 @@ async function commitObstacle(session: Session, group: Group): Promise<string | 
   const member = leaderMember(group.view)
   if (!member) return 'it has no leader'
   // When commits wait for a standby, the check for writes succeeds at first and fails later. So the leader is then asked only whether it runs.
-  const isAlone = lacksStandby(group)
-  const endpoint = isAlone ? 'primary' : 'primary?writable=true'
+  const hasNoStandby = lacksStandby(group)
+  const endpoint = hasNoStandby ? 'primary' : 'primary?writable=true'
   const call = { method: 'GET', endpoint, body: null, limitMs: QUICK_MS } as const
   const answer = await callMember(session, { name: member.name, member }, call)
-  if (isAnswer(answer, 200)) return isAlone ? NO_STANDBY : null
+  if (isAnswer(answer, 200)) return hasNoStandby ? NO_STANDBY : null
   return answer.kind === 'answered' ? `${member.name} is not writable` : answer.reason
 }

@@ -44,9 +44,10 @@ export async function proveUpgrade(
 }
 
 /**
- * Finds the members whose data hold nothing but what the partner had before its upgrade. Being in a standby cluster does not show that: a lost site
- * that was demoted by hand, and never rewound, has the only copy of its last commits. The proof is an earlier `--rejoin`, or WAL that ends with the
- * checkpoint at which the old primary stopped. A member that lagged or cannot be asked lacks the latter, and keeps its data.
+ * Finds the members whose old data may be deleted later, because they hold nothing but what the partner had before its upgrade. Being in a standby
+ * cluster does not show that: a lost site that was demoted by hand, and never rewound, has the only copy of its last commits. The proof is an earlier
+ * `--rejoin`, or WAL that ends with the checkpoint at which the old primary stopped. A member that lagged or cannot be asked lacks the latter, and
+ * keeps its data.
  */
 export async function provenCopies(
   session: Session,

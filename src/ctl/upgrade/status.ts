@@ -59,8 +59,8 @@ export async function upgradeStatus(
   sides: { readonly old: ClusterSide; readonly new: ClusterSide },
   agents: readonly string[],
 ): Promise<UpgradeStatus> {
-  // `there` is the primary of the cluster that has the clients, and `here` that of the subscriber.
-  const [there, here] = [sides[record.clients].server, sides[otherSide(record.clients)].server]
+  // The publisher is the primary of the cluster that has the clients.
+  const [publisher, subscriber] = [sides[record.clients].server, sides[otherSide(record.clients)].server]
   const promoted = await Promise.all(
     [sides.old, sides.new].map(async ({ scope, server }) => ((await hasNewLeader(server)) ? [scope] : [])),
   )
@@ -70,18 +70,19 @@ export async function upgradeStatus(
   ]
   const doubts = [...(await localWriteTexts(sides.old, record)), ...(await localWriteTexts(sides.new, record))]
   for (const database of Object.keys(record.slots))
-    for (const one of await pathFunctions(there, database)) doubts.push(pathFunctionText(database, one))
+    for (const one of await pathFunctions(publisher, database)) doubts.push(pathFunctionText(database, one))
   return {
     doubts,
-    verification: await lastVerification([there, here]),
+    verification: await lastVerification([publisher, subscriber]),
     strandedRouters: activeRouters.filter((router) => !standbyRouters.includes(router)),
     newLeaders: promoted.flat(),
     record,
-    followers: await followers(there, record.slots),
-    differences: await compareSides(there, here, { databases: Object.keys(record.slots), agents }),
+    followers: await followers(publisher, record.slots),
+    differences: await compareSides(publisher, subscriber, { databases: Object.keys(record.slots), agents }),
   }
 }
 
+/** Reports tables that a superuser has changed in a cluster while it was closed, that is read-only for clients. Such writes are not replicated. */
 export async function localWriteTexts(
   { scope, server }: ClusterSide,
   record: UpgradeRecord,
@@ -142,14 +143,14 @@ function strandedText(router: string): string {
 /** What `upgrade status` prints: each database's lag, the differences in schema, roles and privileges, and the last result of `upgrade verify`. */
 export function statusText(scope: string, status: UpgradeStatus): string {
   const { record, followers: known, differences } = status
-  const at = record.clients === 'old' ? scope : record.peer
+  const activeCluster = record.clients === 'old' ? scope : record.peer
   const other = record.clients === 'old' ? record.peer : scope
-  const lines = [`Clients are on ${at}${record.isMoving ? ', and wait: they are being moved' : ''}`]
+  const lines = [`Clients are on ${activeCluster}${record.isMoving ? ', and wait: they are being moved' : ''}`]
   for (const { database, isActive, lagBytes } of known)
     lines.push(
       `  ${database}: ${other} ${isActive ? `follows, ${bytesText(lagBytes ?? 0)} behind` : 'does not follow'}`,
     )
-  lines.push(...differenceLines(differences, at, other), ...status.doubts.map((text) => `  ${text}`))
+  lines.push(...differenceLines(differences, activeCluster, other), ...status.doubts.map((text) => `  ${text}`))
   const obstacles = obstaclesOf(status)
   for (const name of status.newLeaders)
     lines.push(
@@ -163,17 +164,21 @@ export function statusText(scope: string, status: UpgradeStatus): string {
   if (hasLostSlot(known)) lines.push(LOST_SLOT)
   else if (known.some(({ isActive }) => !isActive))
     lines.push(
-      `${at} keeps ${bytesText(Math.max(...known.map(({ lagBytes }) => lagBytes ?? 0)))} of WAL for ${other}. After a move, following begins within seconds. Otherwise see the log of PostgreSQL on the leader of ${other}`,
+      `${activeCluster} keeps ${bytesText(Math.max(...known.map(({ lagBytes }) => lagBytes ?? 0)))} of WAL for ${other}. After a move, following begins within seconds. Otherwise see the log of PostgreSQL on the leader of ${other}`,
     )
   lines.push(lastVerificationText(scope, status.verification))
   return `${lines.join('\n')}\n`
 }
 
 /** @param at the cluster that has the clients */
-export function differenceLines(differences: readonly Differences[], at: string, other: string): readonly string[] {
+export function differenceLines(
+  differences: readonly Differences[],
+  activeCluster: string,
+  other: string,
+): readonly string[] {
   return differences.flatMap(({ database, onlyThere, onlyHere }) => [
     `  ${database ?? 'roles and databases'}: the schemas differ`,
-    ...shown(`only on ${at}`, onlyThere),
+    ...shown(`only on ${activeCluster}`, onlyThere),
     ...shown(`only on ${other}`, onlyHere),
   ])
 }

@@ -12,7 +12,7 @@ import { asChange } from './reading.ts'
 import { encode, type Header } from './wire.ts'
 
 /** The components that a member has and a client lacks. */
-interface Member {
+interface MemberParts {
   readonly mirror: Mirror
   readonly lease: OwnLease
 }
@@ -27,9 +27,9 @@ type Attempt = WriteOutcome | { readonly kind: 'no-lease'; readonly reason: stri
 export class Writes {
   readonly #gateway: Gateway
   readonly #prefix: string
-  readonly #member: Member | null
+  readonly #member: MemberParts | null
 
-  constructor(gateway: Gateway, prefix: string, member: Member | null) {
+  constructor(gateway: Gateway, prefix: string, member: MemberParts | null) {
     this.#gateway = gateway
     this.#prefix = prefix
     this.#member = member
@@ -40,13 +40,13 @@ export class Writes {
    */
   async write(write: Write, budget: Budget): Promise<WriteOutcome> {
     const lease = write.to?.onSession ? this.#member?.lease : undefined
-    if (!lease) return asWritten(await this.#attempt(write, null, budget))
+    if (!lease) return toWriteOutcome(await this.#attempt(write, null, budget))
     for (let round = 1; ; round += 1) {
       const held = await (round === 1 ? lease.ensure(budget) : lease.refresh(budget))
       if (held.kind === 'error') return { kind: 'forbidden', reason: held.error.message }
       if (held.kind === 'unreachable') return { kind: 'unknown', reason: held.reason }
       const outcome = await this.#attempt(write, held, budget)
-      if (round > 1 || outcome.kind !== 'no-lease') return asWritten(outcome)
+      if (round > 1 || outcome.kind !== 'no-lease') return toWriteOutcome(outcome)
       lease.forget(held.id)
     }
   }
@@ -57,7 +57,7 @@ export class Writes {
     const ends = keys.map((key) => mirror?.ownWrites.begin(key, null))
     try {
       const outcome = await this.#gateway.call('/kv/deleterange', rangeOfPrefix(this.#prefix), budget, 'persist')
-      if (outcome.kind !== 'answer') return asWritten(failed(outcome))
+      if (outcome.kind !== 'answer') return toWriteOutcome(failed(outcome))
       const { revision } = outcome.header
       for (const key of keys) mirror?.written({ key, revision, to: null })
       return { kind: 'applied', version: null, lease: null }
@@ -76,6 +76,7 @@ export class Writes {
     const key = this.#prefix + write.key
     const done = this.#member?.mirror.ownWrites.begin(write.key, to?.text ?? null)
     try {
+      // An alternative without conditions always holds, so a plain put or delete does, without a transaction.
       if (write.when.some((conditions) => conditions.length === 0)) {
         const outcome = to
           ? await this.#gateway.call('/kv/put', put(key, to.text, id), budget, effort)
@@ -133,7 +134,7 @@ function failed(outcome: Exclude<CallOutcome, { readonly kind: 'answer' }>): Att
  * If the lease and its replacement have both expired during a write, the write counts as refused. If an attempt may have been applied, the outcome is
  * unknown.
  */
-function asWritten(attempt: Attempt): WriteOutcome {
+function toWriteOutcome(attempt: Attempt): WriteOutcome {
   if (attempt.kind !== 'no-lease') return attempt
   return { kind: attempt.doubtful ? 'unknown' : 'forbidden', reason: attempt.reason }
 }

@@ -1,7 +1,10 @@
 import { PARTS, type Part } from './objects.ts'
 import type { KubernetesOptions, Labels } from './options.ts'
 
-/** Names, paths and labels of the objects of one cluster (spec dcs.md 3.7). Pure. */
+/**
+ * With Kubernetes as the DCS, a cluster's keys are annotations of a few ConfigMaps or Endpoints, called parts. This class gives the names, API paths
+ * and labels of those objects (spec dcs.md 3.7). It is pure.
+ */
 export class Places {
   readonly parts = PARTS
   /** The labels of every object that the agent writes. */

@@ -13,7 +13,7 @@ const AROUND_MS = 30_000
 /** The kinds of incident that a server's planned stop looks like in its agent's journal. */
 const LOOKS_LIKE: readonly StoryKind[] = ['crash', 'restart', 'leaderless']
 
-interface Plan {
+interface PlannedWork {
   readonly kind: 'upgrade' | 'restore'
   readonly reason: string
   /** The member that journalled the step restarts its server on other data, and then takes the leader lock. */
@@ -21,7 +21,7 @@ interface Plan {
 }
 
 /** `null`: this is no step of an upgrade or of a restore. */
-export function planOf(event: JournalEvent): Plan | null {
+export function planOf(event: JournalEvent): PlannedWork | null {
   const { member } = event
   if (isStep(event, 'did', 'upgrade in place') || isStep(event, 'did', 'admit clients')) {
     const takesLock = event.what === 'upgrade in place' && event.detail.phase === 'returned'
@@ -51,7 +51,7 @@ export function withPlannedWork(stories: readonly Story[], events: readonly Jour
   for (const anchor of events) {
     const plan = planOf(anchor)
     if (!plan) continue
-    const parts = plan.takesLock ? lookalikes(all, anchor, plan.kind) : []
+    const parts = plan.takesLock ? incidentsCausedByWork(all, anchor, plan.kind) : []
     const merged = [...new Set([anchor, ...parts.flatMap((part) => part.events)])].sort(
       (one, other) => one.at - other.at,
     )
@@ -76,7 +76,11 @@ export function withPlannedWork(stories: readonly Story[], events: readonly Jour
  * Returns the incidents that are only effects of a planned step. A failover to another member is a real incident, and so is a primary that goes
  * down after the step.
  */
-function lookalikes(stories: readonly Story[], { at, member }: JournalEvent, work: Plan['kind']): readonly Story[] {
+function incidentsCausedByWork(
+  stories: readonly Story[],
+  { at, member }: JournalEvent,
+  work: PlannedWork['kind'],
+): readonly Story[] {
   const distance = ({ anchor }: Story): number => Math.abs(anchor.at - at)
   const near = stories
     .filter((story) => distance(story) <= AROUND_MS)

@@ -22,7 +22,7 @@ import { type PeerLeaseContext, type PeerLeasePorts, wakeToPublish } from './con
 import { PrimarySide } from './primary-side.ts'
 import { ReplicaSide } from './replica-side.ts'
 
-const STILL_BOUND = { kind: 'unknown', reason: 'fast failover could not be disarmed in time' } as const
+const NOT_DISARMED = { kind: 'unknown', reason: 'fast failover could not be disarmed in time' } as const
 const REVOKED = { kind: 'refused', reason: 'the peer lease expired and the leader key is lost' } as const
 
 export class FastFailover implements FastFailoverHooks {
@@ -33,7 +33,7 @@ export class FastFailover implements FastFailoverHooks {
   readonly #replica: ReplicaSide
   readonly #closing = new AbortController()
   /** When the leader key was lost with an expired peer lease; `null` once the DCS has confirmed it as ours again. */
-  #lost: 'in this cycle' | 'earlier' | null = null
+  #keyLost: 'in this cycle' | 'earlier' | null = null
   /** The fast failover state that the last cycle published, and whether it differed from the one before. */
   #published = { text: 'null', isNew: false }
   /** The value of `postgres.stateSince` at the end of the last cycle. A different value shows that the server has changed its state since. */
@@ -44,7 +44,7 @@ export class FastFailover implements FastFailoverHooks {
   constructor(ha: Ha, ports: PeerLeasePorts) {
     this.#c = { ...ha, ...ports, signal: this.#closing.signal }
     this.#primary = new PrimarySide(this.#c, () => {
-      this.#lost = 'in this cycle'
+      this.#keyLost = 'in this cycle'
     })
     this.#replica = new ReplicaSide(this.#c)
     this.ha = { ...ha, fastFailover: this }
@@ -57,10 +57,10 @@ export class FastFailover implements FastFailoverHooks {
   }
 
   beforeCycle(): Promise<void> {
-    if (this.#lost !== null && !this.#primary.isBound) this.#lost = 'earlier'
+    if (this.#keyLost !== null && !this.#primary.isBound) this.#keyLost = 'earlier'
     // Arming begins at once. The first cycle after a promotion may wait for standbys, and if this host is lost before it has armed, the
     // failover takes `ttl`.
-    if (this.#lost === null) this.#primary.begin()
+    if (this.#keyLost === null) this.#primary.begin()
     return this.#replica.awaitOutcome()
   }
 
@@ -119,9 +119,10 @@ export class FastFailover implements FastFailoverHooks {
   async allowsLaunch(): Promise<boolean> {
     if (!(await this.#primary.disarm('PostgreSQL is starting', this.#deadline()))) return false
     // In pause an operator may start a primary without the lock.
-    return this.#lost === null || this.#c.memory.settings.paused
+    return this.#keyLost === null || this.#c.memory.settings.paused
   }
 
+  /** Disarms for a while, so that this agent can be killed and started again without a failover. */
   expectReplacement(): void {
     this.#primary.expectReplacement()
     void this.#replica.leave()
@@ -148,8 +149,8 @@ export class FastFailover implements FastFailoverHooks {
   }
 
   /** Whether lock operations need no check: the guard is not bound, and the leader key was not lost with a peer lease. */
-  get #isUninvolved(): boolean {
-    return !this.#primary.isBound && this.#lost === null
+  get #needsNoLockCheck(): boolean {
+    return !this.#primary.isBound && this.#keyLost === null
   }
 
   /**
@@ -157,13 +158,13 @@ export class FastFailover implements FastFailoverHooks {
    * succeed on the new key although the voters had revoked the old one.
    */
   async gateCreation(budget: Budget, write: () => Promise<StoreOutcome<Lease>>): Promise<StoreOutcome<Lease>> {
-    if (this.#isUninvolved) return write()
-    if (!(await this.#primary.disarm('the leader key is gone', budget.deadline))) return STILL_BOUND
+    if (this.#needsNoLockCheck) return write()
+    if (!(await this.#primary.disarm('the leader key is gone', budget.deadline))) return NOT_DISARMED
     // The peer lease was lost during this cycle, and the server was killed. The cycle's facts are older than that, so this cycle must not take
     // the lock.
-    if (this.#lost === 'in this cycle') return REVOKED
+    if (this.#keyLost === 'in this cycle') return REVOKED
     const outcome = await write()
-    if (outcome.kind === 'done') this.#lost = null
+    if (outcome.kind === 'done') this.#keyLost = null
     return outcome
   }
 
@@ -173,9 +174,9 @@ export class FastFailover implements FastFailoverHooks {
     renew: (mayCreate: boolean) => Promise<StoreOutcome<Lease>>,
   ): Promise<StoreOutcome<Lease>> {
     const wasBound = this.#primary.isBound
-    const outcome = await renew(this.#isUninvolved)
+    const outcome = await renew(this.#needsNoLockCheck)
     if (outcome.kind === 'refused' && wasBound) return this.gateCreation(budget, () => renew(isLeader(this.#c)))
-    if (outcome.kind !== 'done' || this.#isUninvolved) return outcome
+    if (outcome.kind !== 'done' || this.#needsNoLockCheck) return outcome
     const confirmed = await this.#confirmRenewal(budget)
     return confirmed.kind === 'done' ? outcome : confirmed
   }
@@ -190,11 +191,11 @@ export class FastFailover implements FastFailoverHooks {
     // While the server waits for the members' answers it stays suspended, and the situation `suspended` keeps the cycle away from it.
     if (isAwaiting()) return DONE
     if (lapse !== null && !(await this.#primary.disarm(lapse, budget.deadline)))
-      return isAwaiting() ? DONE : STILL_BOUND
-    if (this.#lost !== 'earlier') return this.#lost === null ? DONE : REVOKED
+      return isAwaiting() ? DONE : NOT_DISARMED
+    if (this.#keyLost !== 'earlier') return this.#keyLost === null ? DONE : REVOKED
     const rewritten = await this.#c.lock.rewriteLock(null, budget)
     if (rewritten.kind !== 'done') return rewritten
-    this.#lost = null
+    this.#keyLost = null
     return DONE
   }
 }

@@ -1,8 +1,8 @@
 /**
  * With fast failover armed, a primary is killed after a second or two without heartbeats, even if it then comes back unharmed. That is worth it only
  * if commits would resume without it. With a member down they often would not: the DCS lacks its majority until the primary is back, or the successor
- * lacks the standby that strict mode needs. So the primary asks the judge of leadership/succession/succession.ts before it arms, and after each
- * cycle.
+ * lacks the standby that strict mode needs. So before it arms, and after each cycle, the primary simulates the election after the loss of its own
+ * host (`judgeSuccession`).
  *
  * Invariant: this only decides whether to arm. A wrong answer costs time, and neither extends a lease nor permits a promotion.
  */
@@ -26,13 +26,13 @@ export function askReplicas(c: Scope, asked: readonly Candidate[], limitMs: numb
 }
 
 /**
- * @param enrolled the members whose agents answer this one. If such a member does not say how far it is, fast failover is armed.
+ * @param enrolled the members whose agents answer this one. If one of them reports no WAL position, the outcome is unknown, which permits arming.
  * @returns why commits would not resume after the loss of this host; `null`: they would, or that is not known
  */
 export function whyFailoverCannotHelp(
   c: Scope,
   enrolled: readonly Candidate[],
-  heard: readonly PeerStatus[],
+  answers: readonly PeerStatus[],
 ): string | null {
   const { name, memory } = c
   const view = currentView(c)
@@ -40,11 +40,12 @@ export function whyFailoverCannotHelp(
   const isPresent = (member: string): boolean =>
     member === name ||
     enrolled.some((one) => one.name === member) ||
-    heard.some((peer) => peer.name === member && (peer.kind === 'reachable' || peer.stopped))
+    answers.some((peer) => peer.name === member && (peer.kind === 'reachable' || peer.stopped))
   const absent = view.members.map((member) => member.name).filter((member) => !isPresent(member))
   const question = { view, settings: memory.settings, name, request: null, becomes: 'lost', absent } as const
   const voters = raftVoters(c, view, absent) ?? storeVoters(c.storeServers?.(), view.members)
-  const succession = judgeSuccession({ ...question, voters }, heard)
+  const succession = judgeSuccession({ ...question, voters }, answers)
+  // `writers` are the possible winners under which commits would resume. `doubt` is set if missing answers leave that open.
   if (succession.writers.length > 0 || succession.doubt !== null) return null
   return `a failover would not bring commits back, because ${succession.because}`
 }

@@ -2,6 +2,10 @@
  * The lease shows only that the agent lives. PostgreSQL can hang meanwhile, on a dead disk for example, and the cluster would keep a primary that
  * serves no client. So each cycle samples the server's progress and starts the probes that signals.ts and findings.ts need. This file records and
  * reports the stalls, and failures/stalled-primary.ts fails over.
+ *
+ * A signal is something that stands still, such as the WAL flush or the server's answers. It becomes a confirmed stall only with a second piece of
+ * evidence, such as a test write to the disk or the other members' attempts to reach this server. An agent is starved while it gets no CPU, and
+ * that time is not held against the server.
  */
 import { type InstanceState, isStarting } from '../../cluster/instance.ts'
 import { diskFault } from '../../cluster/reports/disk-fault.ts'
@@ -48,7 +52,7 @@ type Watcher = Reporter & Pick<Ha, 'postgres' | 'actions'>
  * The states in which a server is watched for stalls. A start, with its crash recovery, is limited by `primary_start_timeout` instead. A server
  * that is stopping stays watched, so a stall during a switchover or restart leads to a failover too.
  */
-const WATCHED: readonly InstanceState[] = ['running', 'stopping', 'restarting', 'stop failed', 'restart failed']
+const WATCHED_STATES: readonly InstanceState[] = ['running', 'stopping', 'restarting', 'stop failed', 'restart failed']
 /** The pause between two test connections, each of which costs PostgreSQL a fork. A stopped or blocked postmaster is probed at once. */
 const CONNECTION_PAUSE_MS = 10_000
 /** The pause between two test logins. It is a little less than the default `loop_wait`, so that every cycle makes one by default. */
@@ -95,7 +99,7 @@ export function hasFailingRaftLog({ problems }: Pick<Ha, 'problems'>): boolean {
  * leader, such as that of a standby cluster. Such a member therefore stops using the DCS, and its lock expires.
  */
 export function mustLetLockExpire(ha: Pick<Ha, 'problems' | 'postgres'>): boolean {
-  return hasFailingRaftLog(ha) && !(ha.postgres.role === 'primary' && WATCHED.includes(ha.postgres.state))
+  return hasFailingRaftLog(ha) && !(ha.postgres.role === 'primary' && WATCHED_STATES.includes(ha.postgres.state))
 }
 
 export function crashesOnItsDisk({ progress }: Pick<Memory, 'progress'>): boolean {
@@ -132,9 +136,9 @@ export function beginProgressWatch(ha: Watcher): void {
   if (readings === null) return
   const { at, process, connection } = readings
   const isSuspect = process === 'stopped' || process === 'blocked' || memory.progress.signals.silence !== null
-  const isUnsettled = connection.last !== null && connection.last.kind !== 'passed'
+  const hasFailedProbe = connection.last !== null && connection.last.kind !== 'passed'
   const isDue = postgres.role === 'primary' && elapsedMs(connection.settledAt, at) >= CONNECTION_PAUSE_MS
-  if (isSuspect || isUnsettled || isDue) probes.testConnection()
+  if (isSuspect || hasFailedProbe || isDue) probes.testConnection()
   if (postgres.state !== 'running' || !isLoginDue(memory.progress, readings)) return
   change(memory, { loginAt: at })
   probes.testLogin()
@@ -174,11 +178,13 @@ export async function watchProgress(
   let peersFail: boolean | null = null
   const known = view ?? memory.store.lockedView
   const others = addressesOf(view?.members.filter(({ name }) => name !== c.name) ?? [])
-  const [answers, isShared] = await Promise.all([
+  // The other members are asked whether this primary answers them, and whether its possible successors are slow too, so that a failover would not
+  // help.
+  const [answers, areSuccessorsSlowToo] = await Promise.all([
     isPrimary && view && needsPeers(signals, sample) && isLeader(c) ? askWitnesses(c, others, 'leader') : null,
     isPrimary && known && needsSuccessors(signals, sample) ? areSuccessorsSlow(c, known) : false,
   ])
-  if (isShared) signals = withSlowSuccessors(signals, sample.at)
+  if (areSuccessorsSlowToo) signals = withSlowSuccessors(signals, sample.at)
   if (answers) {
     peersFail = answers.includes('passed') ? false : answers.includes('failed') || null
     signals = withPeers(signals, peersFail, sample.at)
@@ -187,12 +193,12 @@ export async function watchProgress(
   change(memory, { signals, ...(seen ? { crashes: seenRunning(memory.progress.crashes, seen) } : {}) })
   if (answer?.kind !== 'unreachable') change(memory, { commitsAreSynchronous: !!seen && hasSynchronousCommits(seen) })
   const findings = findStalls(signals, sample, peersFail === true)
-  report(c, discountStarvation(findings, memory.settings, starvedSince, sample.at), sample.at)
+  updateStalls(c, discountStarvation(findings, memory.settings, starvedSince, sample.at), sample.at)
   // The hung disk explains why the server has not answered so far. That silence must not count as a second stall when the disk is back.
   if (isDiskStalled(memory)) change(memory, { signals: { ...signals, silence: null } })
-  const isInDoubt = signals.flush !== null && signals.flush.since < sample.at
+  const isFlushStanding = signals.flush !== null && signals.flush.since < sample.at
   const refusesLogins = sample.login !== undefined && sample.login.fault !== 'other'
-  if (isPrimary && (isInDoubt || refusesLogins || sample.process === 'stopped'))
+  if (isPrimary && (isFlushStanding || refusesLogins || sample.process === 'stopped'))
     c.alarm.set(later(sample.at, STALL_CYCLE_MS))
 }
 
@@ -213,14 +219,14 @@ export async function testDiskDuringOutage(c: Reporter & Pick<Cycle, 'signal'>):
   // A starved agent is late to run the test write, and to see its end.
   if (elapsedMs(since, after.at) - (clock.starvedMs?.(since) ?? 0) < DISK_HUNG_AFTER_MS / 2) return
   const detail = 'a test write to the disk hangs'
-  report(c, [...memory.progress.stalls, { cause: 'disk_stalled', since, confirmed: true, detail }], after.at)
+  updateStalls(c, [...memory.progress.stalls, { cause: 'disk_stalled', since, confirmed: true, detail }], after.at)
 }
 
 /** `null`: there is no server to watch now; what was known about its progress is dropped. */
 function watchedReadings(ha: Watcher): ProbeReadings | null {
   const { memory, postgres, actions, probes, clock } = ha
   const readings = probes.read()
-  if (readings !== null && WATCHED.includes(postgres.state)) return readings
+  if (readings !== null && WATCHED_STATES.includes(postgres.state)) return readings
   const { sampledAt, crashes, stalls } = memory.progress
   const starting = readings?.starting
   if (sampledAt === null && !starting) return null
@@ -235,17 +241,17 @@ function watchedReadings(ha: Watcher): ProbeReadings | null {
   })
   // A hung disk outlasts the server that was killed because of it, and explains why the server does not start.
   const stillHung = stalls.filter(({ cause }) => cause === 'disk_stalled' && probes.isDiskTestPending())
-  report(ha, stillHung, now)
+  updateStalls(ha, stillHung, now)
   return null
 }
 
-function report(ha: Reporter, findings: readonly StallSign[], now: Instant): void {
+function updateStalls(ha: Reporter, findings: readonly StallSign[], now: Instant): void {
   const { memory, log, probes } = ha
   const { stalls: before, sampledAt, crashes, plan } = memory.progress
-  const blindMs = Math.max(0, elapsedMs(sampledAt ?? now, now) - memory.settings.loopWaitMs - LATE_CYCLE_MS)
+  const unobservedMs = Math.max(0, elapsedMs(sampledAt ?? now, now) - memory.settings.loopWaitMs - LATE_CYCLE_MS)
   const loop = before.find(({ cause }) => cause === 'crash_loop')
   const fault = loop ? diskFault(memory.report.problems, probes.read()?.disk.last ?? null, loop.isLocal === true) : null
-  const stalls = nextStalls(before, [...findings, ...crashLoop(crashes, now, fault, loop)], blindMs)
+  const stalls = nextStalls(before, [...findings, ...crashLoop(crashes, now, fault, loop)], unobservedMs)
   if (stalls.some(({ cause }) => cause === 'crash_loop')) probes.testDisk()
   change(memory, { stalls, sampledAt: now, plan: stalls.length > 0 ? plan : null })
   for (const { cause, beganAt } of without(before, stalls)) {

@@ -22,6 +22,7 @@ export interface RebuildFacts {
   readonly lastSlots: string | null
   /** Another member that has read pages with a wrong checksum. */
   readonly damagedMember: string | null
+  /** The pause after earlier rebuilds that did not make this standby stream; `null`: there were none. */
   readonly backoff: Backoff | null
   readonly now: Instant
   /** Whether this member may go next, because members rebuild one at a time. */
@@ -50,12 +51,12 @@ function isRebuildable(data: Proof): data is keyof typeof REBUILDABLE {
   return data in REBUILDABLE
 }
 
-function wordsOn(data: Proof, setting: 'on' | 'off'): string {
+function rebuildAdvice(data: Proof, setting: 'on' | 'off'): string {
   return isRebuildable(data) ? REBUILDABLE[data][setting] : adviceOn(data, '')
 }
 
 /**
- * The reasons why a standby whose WAL is gone is not rebuilt. The first one that applies counts. Doubts about the data come first, so that
+ * The reasons why a standby whose WAL is gone is not rebuilt. The first one that applies counts. Risks to the data come first, so that
  * `off` and the later reasons, which lead to a new copy, are reported only for data that a new copy may replace.
  */
 const REFUSALS = {
@@ -70,7 +71,7 @@ const REFUSALS = {
   'last slots': ({ lastSlots }) => lastSlots,
   'checksum failures': ({ damagedMember }) =>
     damagedMember && `${damagedMember} has checksum failures, so this member may have the only intact pages`,
-  off: ({ settings, data }) => !settings.rebuildsReplicas && `rebuild_replicas is off. ${wordsOn(data, 'off')}`,
+  off: ({ settings, data }) => !settings.rebuildsReplicas && `rebuild_replicas is off. ${rebuildAdvice(data, 'off')}`,
   paused: ({ settings }) => settings.paused && 'the cluster is paused',
   'kept before': ({ backoff, data }) =>
     data !== 'replaceable' &&
@@ -97,7 +98,7 @@ export function judgeRebuild(facts: RebuildFacts): RebuildVerdict {
     const because = REFUSALS[refusal](facts)
     if (because) return { kind: 'refused', refusal, text: `${lack}. Not rebuilt: ${because}` }
   }
-  const text = `${lack}. ${wordsOn(facts.data, 'on')}`
+  const text = `${lack}. ${rebuildAdvice(facts.data, 'on')}`
   return { kind: facts.turn.kind === 'go' ? 'rebuild' : 'claim', text }
 }
 

@@ -1,6 +1,7 @@
 /**
  * After its standby cluster was promoted, a former primary site rejoins as the standby of that partner (`demote-cluster --rejoin`). Its data may have
- * diverged, so each member sets them aside before it makes a new copy. This file carries out the steps that rejoin-plan.ts names.
+ * diverged, so each member sets them aside before it makes a new copy. This file carries out the steps that rejoin-plan.ts names:
+ * set the data aside, reset the old WAL positions in the DCS, and add this member's name to `standby_cluster.rejoined`.
  */
 import { NO_STATUS } from '../../cluster/keys/status.ts'
 import { isLocked } from '../../cluster/keys/view.ts'

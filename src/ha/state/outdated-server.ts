@@ -1,13 +1,16 @@
 import type { Instant } from '../../cluster/time.ts'
 import type { Lsn } from '../../cluster/wal/lsn.ts'
 
-/** What a standby knows whose server runs another version than the installed one. Written only by rebuild/outdated-server.ts. */
+/**
+ * After a package upgrade, a standby that still runs the old minor version may be unable to start a WAL receiver. The agent restarts it once trial
+ * logins prove that its upstream is not at fault. This is the state of that check. Written only by rebuild/outdated-server.ts.
+ */
 export interface OutdatedServer {
   /** `null`: the standby streams, is not meant to, or runs the installed version. */
   readonly outage: StreamOutage | null
   /** A trial login to the upstream runs beside the cycle. */
   readonly isAsking: boolean
-  /** The restarts after which the versions have not been seen to agree. */
+  /** The number of such restarts since the running and the installed version were last seen to agree. */
   readonly restarts: number
   readonly restartNotBefore: Instant
 }

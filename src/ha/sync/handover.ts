@@ -9,8 +9,9 @@ import { planHandover } from './plan.ts'
 import type { SyncScope } from './scope.ts'
 
 /**
- * A server that is still being promoted has only cascading standbys, which PostgreSQL never calls synchronous, so the `sync` key may name no
- * successor. These standbys can still be named in the key if they have all of this server's WAL and any later commit would wait for them.
+ * A leader that gives up its promotion needs a successor, and with synchronous replication only a standby in the `sync` key may take over. But a
+ * server in recovery has only cascading standbys, which PostgreSQL never calls synchronous, so the key may name none. This writes those standbys into
+ * the key that have all of this server's WAL, provided that any later commit would wait for them.
  * @param end the end of this server's WAL, which after a restart may lie beyond what it has replayed
  */
 export async function nameCaughtUpStandbys(c: SyncScope, end: WalEnd): Promise<void> {

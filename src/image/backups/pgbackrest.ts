@@ -1,6 +1,7 @@
 /*
  * Builds pgBackRest's configuration file and archive commands from the container's variables. It accepts the variables of Spilo, Zalando's PostgreSQL
  * image, which were made for WAL-G, and translates them for S3, Google Cloud Storage and Azure.
+ * The `prefix` of a variable selects the repository: none for the cluster's own, `CLONE_` or `STANDBY_` for that of its source.
  */
 import { isStanza } from '../../cluster/settings/backup-plan.ts'
 import type { Variables } from '../variables.ts'
@@ -50,7 +51,7 @@ function readRepository(variables: Variables, request: ArchiveRequest): Reposito
   const own = Object.entries(variables.beginningWith(`${prefix}PGBACKREST_`)).map(
     ([name, value]) => [name.toLowerCase().replaceAll('_', '-'), value] as const,
   )
-  const named = cloud(variables, request)
+  const named = storageOptions(variables, request)
   if (named === null && own.length === 0) return null
   const options = {
     ...named,
@@ -70,12 +71,12 @@ function readRepository(variables: Variables, request: ArchiveRequest): Reposito
 }
 
 /** pgBackRest 2.58 added plain HTTP, Azure managed identities and EKS Pod Identity. */
-const isRecent = ({ pgBackRestMinor = 0 }: ArchiveRequest['facts']): boolean => pgBackRestMinor >= 58
+const hasPgBackRest258 = ({ pgBackRestMinor = 0 }: ArchiveRequest['facts']): boolean => pgBackRestMinor >= 58
 const TOO_OLD = 'needs pgBackRest 2.58, which this image does not have'
 
 const CLOUDS = { s3, gs: gcs, azure }
 
-function cloud(variables: Variables, request: ArchiveRequest): RepositoryOptions | null {
+function storageOptions(variables: Variables, request: ArchiveRequest): RepositoryOptions | null {
   const bucket = readBucket(variables, request)
   if (bucket)
     return { ...CLOUDS[bucket.kind](variables, request, bucket.name), 'repo1-path': `${bucket.path}/pgbackrest` }
@@ -89,7 +90,7 @@ function s3(variables: Variables, { prefix, facts }: ArchiveRequest, bucket: str
   const [, protocol, host, port] = /^(https?)(?:\+\w+)?:\/\/([^/:]+)(?::(\d+))?\/*$/.exec(given ?? '') ?? []
   if (given !== null && protocol === undefined)
     variables.problems.push(`${prefix}AWS_ENDPOINT: expected https://HOST or https://HOST:PORT`)
-  if (protocol === 'http' && !isRecent(facts))
+  if (protocol === 'http' && !hasPgBackRest258(facts))
     variables.problems.push(`${prefix}AWS_ENDPOINT: expected https://HOST or https://HOST:PORT: plain HTTP ${TOO_OLD}`)
   const region = readRegion(variables, prefix, bucket)
   if (region === null && given === null)
@@ -97,7 +98,7 @@ function s3(variables: Variables, { prefix, facts }: ArchiveRequest, bucket: str
   const [key, secret] = [read('AWS_ACCESS_KEY_ID'), read('AWS_SECRET_ACCESS_KEY')]
   const hasRole = read('AWS_ROLE_ARN') !== null && read('AWS_WEB_IDENTITY_TOKEN_FILE') !== null
   // EKS sets this variable for the whole pod, so it has no `CLONE_` or `STANDBY_` prefix.
-  const hasPodIdentity = isRecent(facts) && variables.text('AWS_CONTAINER_CREDENTIALS_FULL_URI') !== null
+  const hasPodIdentity = hasPgBackRest258(facts) && variables.text('AWS_CONTAINER_CREDENTIALS_FULL_URI') !== null
   const isByPath = given !== null || variables.flag(`${prefix}AWS_S3_FORCE_PATH_STYLE`)
   const [kms, authority] = [read('WALG_S3_SSE_KMS_ID'), read('WALG_S3_CA_CERT_FILE')]
   return {
@@ -130,7 +131,7 @@ function azure(variables: Variables, { prefix, facts }: ArchiveRequest, containe
     read,
   )
   if (!account) variables.problems.push(`${prefix}AZURE_STORAGE_ACCOUNT: is not set`)
-  if (!key && !token && !isRecent(facts))
+  if (!key && !token && !hasPgBackRest258(facts))
     variables.problems.push(
       `${prefix}AZURE_STORAGE_ACCESS_KEY: neither this nor ${prefix}AZURE_STORAGE_SAS_TOKEN is set, and a managed identity ${TOO_OLD}`,
     )
@@ -146,10 +147,10 @@ function azure(variables: Variables, { prefix, facts }: ArchiveRequest, containe
 /** pgBackRest cannot use these encryption keys. They are refused, because a user who has one must not get unencrypted backups. */
 const OTHER_KEYS = ['WALG_PGP_KEY', 'WALG_PGP_KEY_PATH', 'WALG_LIBSODIUM_KEY_PATH', 'WALE_GPG_KEY_ID']
 
-function encryption(variables: Variables, prefix: string, isGiven: boolean): RepositoryOptions {
+function encryption(variables: Variables, prefix: string, hasCipherPass: boolean): RepositoryOptions {
   const key = variables.text(`${prefix}WALG_LIBSODIUM_KEY`)
   const others = OTHER_KEYS.map((name) => prefix + name).filter((name) => variables.text(name) !== null)
-  if (isGiven) return { 'repo1-cipher-type': 'aes-256-cbc' }
+  if (hasCipherPass) return { 'repo1-cipher-type': 'aes-256-cbc' }
   if (key !== null) return { 'repo1-cipher-type': 'aes-256-cbc', 'repo1-cipher-pass': key }
   for (const name of others)
     variables.problems.push(

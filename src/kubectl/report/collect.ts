@@ -1,3 +1,7 @@
+/*
+ * Collects the raw material of the support bundle of `kubectl matriarch report`. Secrets are read so that their values can be masked in everything
+ * else.
+ */
 import { isObject, type Json, type JsonObject, parseJson } from '../../cluster/text/json.ts'
 import { listAt, mapAt, textAt, valueAt } from '../../operator/core/fields.ts'
 import { poolerName } from '../../operator/core/names.ts'
@@ -22,7 +26,7 @@ export interface Collected {
   readonly gaps: readonly string[]
 }
 
-const LABELLED = [
+const LABELLED_KINDS = [
   'statefulsets',
   'deployments',
   'services',
@@ -79,7 +83,7 @@ export class Collector {
     const found = await Promise.all([selector, poolers].map((one) => this.#list('pods', [one])))
     const pods = [...new Map(found.flatMap((some) => some ?? []).map((pod) => [nameOf(pod), pod])).values()]
     this.#objects.set('pods', pods)
-    await inParallel(LABELLED, async (kind) => {
+    await inParallel(LABELLED_KINDS, async (kind) => {
       // The data of ConfigMaps are dropped. Agents keep their keys in annotations, so any data are a user's and may hold anything.
       const objects = (await this.#list(kind, [selector]))?.map(({ data: _data, binaryData: _binary, ...rest }) => rest)
       this.#objects.set(kind, objects ?? [])
@@ -117,8 +121,8 @@ export class Collector {
   /** @returns the operator's pods */
   async #readOperator(): Promise<readonly JsonObject[]> {
     const { operatorNamespace } = this.#request
-    const place = `--namespace=${operatorNamespace}`
-    const all = await this.#list('pods', [place])
+    const namespaceFlag = `--namespace=${operatorNamespace}`
+    const all = await this.#list('pods', [namespaceFlag])
     const pods = (all ?? []).filter((pod) => operatorContainer(pod) !== undefined)
     if (all && pods.length === 0)
       this.#gaps.push(`no operator runs in the namespace ${operatorNamespace}: name its own with --operator-namespace`)
@@ -140,7 +144,7 @@ export class Collector {
   async #readTexts(pods: readonly JsonObject[], operators: readonly JsonObject[], namespace: string): Promise<void> {
     const tail = `--tail=${this.#request.tail}`
     await inParallel([...pods, ...operators].flatMap(logsOf), async ({ pod, path, args }) => {
-      const { out, complaint } = await this.#kubectl.capture(['logs', nameOf(pod), ...args, tail, place(pod)])
+      const { out, complaint } = await this.#kubectl.capture(['logs', nameOf(pod), ...args, tail, namespaceFlag(pod)])
       if (complaint !== null) this.#gaps.push(`${path}: ${complaint}`)
       else this.#texts.set(path, operators.includes(pod) ? linesAbout(`${namespace}/${this.#name}`, out) : out)
     })
@@ -182,7 +186,7 @@ export class Collector {
 const OBJECT_NAME = /^[a-z0-9][-.a-z0-9]{0,252}$/
 
 const nameOf = (object: Json): string => textAt(object, 'metadata', 'name')
-const place = (object: Json): string => `--namespace=${textAt(object, 'metadata', 'namespace')}`
+const namespaceFlag = (object: Json): string => `--namespace=${textAt(object, 'metadata', 'namespace')}`
 
 /** Collects the object names at matching paths, such as `.spec.env.valueFrom.secretKeyRef.name`. */
 function references(value: Json, path: string, pattern: RegExp): readonly string[] {

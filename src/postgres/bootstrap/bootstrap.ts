@@ -76,7 +76,7 @@ export class ClusterBootstrap implements Bootstrap {
   }
 
   async finish(signal: AbortSignal): Promise<boolean> {
-    return (await this.#setUp(signal)) && this.#parts.guard.bootstrap.endSetup()
+    return (await this.#setUpRolesAndFinish(signal)) && this.#parts.guard.bootstrap.endSetup()
   }
 
   abandon(): Promise<void> {
@@ -84,14 +84,14 @@ export class ClusterBootstrap implements Bootstrap {
   }
 
   /**
-   * Gives the superuser of running data the configured password, as a clone gets it. The other roles are left alone: this member's configuration
-   * may be older than their passwords, and whoever can log in as the superuser can set them.
+   * On request, gives the superuser of a running database the configured password, as a bootstrap does. The other roles are left alone: this member's
+   * configuration may be older than their passwords, and whoever can log in as the superuser can set them.
    * @returns what went wrong
    */
   async setSuperuserPassword(signal: AbortSignal): Promise<string | null> {
     const sql = this.#connectForRoles()
     try {
-      const superuser = superuserStatements(this.#parts.config(), await this.#secretFor(sql, signal))
+      const superuser = superuserStatements(this.#parts.config(), await this.#passwordEncoder(sql, signal))
       if (superuser === null) return 'postgresql.authentication.superuser has no username or no password'
       const failure = await this.#ensureRole(sql, superuser, signal)
       if (failure === null) this.#parts.log.info(`On request, ${superuser.role} has been given the configured password`)
@@ -108,15 +108,15 @@ export class ClusterBootstrap implements Bootstrap {
     return connector.connection({ ...sql.superuserKeywords, options })
   }
 
-  async #setUp(signal: AbortSignal): Promise<boolean> {
+  async #setUpRolesAndFinish(signal: AbortSignal): Promise<boolean> {
     const { configuration, lifecycle } = this.#parts
     const config = this.#parts.config()
     const sql = this.#connectForRoles()
     try {
-      const secret = await this.#secretFor(sql, signal)
+      const secret = await this.#passwordEncoder(sql, signal)
       const superuser = superuserStatements(config, secret)
       if (superuser && (await this.#ensureRole(sql, superuser, signal)) !== null) return false
-      if (!(await this.#runScript(config, signal))) return false
+      if (!(await this.#runPostBootstrap(config, signal))) return false
       for (const role of replicaUserStatements(config, secret))
         if ((await this.#ensureRole(sql, role, signal)) !== null) return false
     } finally {
@@ -194,7 +194,7 @@ export class ClusterBootstrap implements Bootstrap {
   }
 
   /** If the server uses SCRAM, the agent hashes the passwords itself, so that no statement contains them in clear. */
-  async #secretFor(sql: SqlConnection, signal: AbortSignal): Promise<Secret> {
+  async #passwordEncoder(sql: SqlConnection, signal: AbortSignal): Promise<Secret> {
     const question = `SELECT pg_catalog.current_setting('password_encryption') AS encryption`
     const outcome = await this.#run(sql, question, signal)
     const isScram = outcome.kind === 'rows' && outcome.rows[0]?.['encryption'] === 'scram-sha-256'
@@ -207,15 +207,15 @@ export class ClusterBootstrap implements Bootstrap {
     return (password) => (isScram ? (knownSecret(password, secrets) ?? scramSecret(password)) : null) ?? password
   }
 
-  async #runScript(config: Config, signal: AbortSignal): Promise<boolean> {
+  async #runPostBootstrap(config: Config, signal: AbortSignal): Promise<boolean> {
     const { commands, files, log, passwordFile, sql } = this.#parts
     const command = config.bootstrap?.postBootstrap
     if (!command) return true
     const keywords = sql.superuserKeywords
-    const { password: _hidden, sslpassword: _lent, ...open } = keywords
+    const { password: _hidden, sslpassword: _lent, ...withoutSecrets } = keywords
     const words = commandWords('post_bootstrap', command, log)
     if (!words) return false
-    const argv = [...words, printConninfo(open, files.majorVersion)]
+    const argv = [...words, printConninfo(withoutSecrets, files.majorVersion)]
     const withHost = { ...keywords, host: keywords['host'] || 'localhost' }
     const script = passwordFile.lend(withHost, (env) =>
       commands.run(argv, { env: { PGOPTIONS: SCRIPT_OPTIONS, ...env }, inheritOutput: true, signal }),

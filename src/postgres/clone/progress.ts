@@ -12,7 +12,7 @@ import type { Log } from '../../ports/log.ts'
 /** A long copy logs its progress at this interval. */
 const LOG_EVERY_MS = 30_000
 
-/** Tracks the progress of the running copy. */
+/** Tracks the progress of the base backup that creates this replica, for the REST API and the log. */
 export class BackupProgress {
   readonly #log: Log
   readonly #clock: Clock

@@ -7,7 +7,7 @@ import type { WatchedServer } from '../processes/watched-server.ts'
 import { failureText, type SqlFailure } from './sql.ts'
 
 /** A login failure without a SQLSTATE is reported only after this time. Connections also break when the server crashes, which is noticed sooner. */
-const BROKEN_MS = 2000
+const REPORT_BROKEN_AFTER_MS = 2000
 /** These failures are reported elsewhere: a start or shutdown, too many connections, and a server that does not answer. */
 const OTHER_STATES = /^(57P0[1-3]|53300)$/
 const NO_ANSWER = /^(cancelled|no (answer|connection) in time|the database system is shutting down)$/
@@ -17,8 +17,9 @@ const STORAGE = /^(md|bufmgr|slru|relmapper|postinit|nbtpage|heapam)\.c$/
 const ERROR_MAX = 200
 
 /**
- * Whose fault a failed login is, by SQLSTATE and PostgreSQL's source file, which no locale translates. Whatever a setting, a
- * password or the load can cause is `other`: a failover would not help, because the next primary would have the same failure.
+ * Classifies a failed login by SQLSTATE and PostgreSQL's source file, which no locale translates. `files` (damaged data files) and `shared memory` (a
+ * lost segment) are faults of this server. Whatever a setting, a password or the load can cause is `other`: a failover would not help, because the
+ * next primary would have the same failure.
  * @returns `null`: the failure says nothing about the ability to log in
  */
 export function loginFault(failure: SqlFailure): LoginFailure['fault'] | null {
@@ -63,7 +64,7 @@ export class Logins {
     const since = this.failure?.fault === fault ? this.failure.since : at
     const error = errorLine(failure)
     this.#failure = { fault, since, at, error }
-    if (failure.sqlState === undefined && elapsedMs(since, at) < BROKEN_MS) return
+    if (failure.sqlState === undefined && elapsedMs(since, at) < REPORT_BROKEN_AFTER_MS) return
     const user = config().postgresql.superuser.username ?? defaultUser()
     const isAccess = failure.sqlState?.startsWith('28') === true
     const advice = isAccess ? '. See postgresql.authentication.superuser in its file, and pg_hba.conf' : ''

@@ -1,3 +1,4 @@
+/* Compares a server's timeline history with the leader's, to find where its WAL has diverged and which ranges of WAL follow that point. */
 import { type Lsn, maxLsn, ZERO_LSN } from '../../cluster/wal/lsn.ts'
 import { isPitrAfter } from '../../cluster/wal/pitr-reason.ts'
 import type { Ancestry, Timeline } from '../../cluster/wal/timeline.ts'

@@ -1,5 +1,6 @@
 /*
- * Lists the WAL that a server has in `pg_wal`, and its timeline history, from the files alone. A file's name does not prove its content, because
+ * The agent reads a server's WAL without the server's help, to find where it ends, and to save diverged WAL before a rewind discards it. For that,
+ * this file lists the segments in `pg_wal`, and the timeline history, from the files alone. A file's name does not prove its content, because
  * PostgreSQL recycles old segments under future names.
  */
 import { open, readdir, stat } from 'node:fs/promises'

@@ -1,15 +1,18 @@
+/*
+ * PostgreSQL waits for `restore_command` without limit, shuts down when it is killed or exits with a code above 125, and before version 14 reads a
+ * changed one only at a start. So the agent wraps a standby's command in a line of shell, through which it can make a hanging archive be skipped, and
+ * can keep the standby from following a foreign timeline in the archive.
+ *
+ * Invariant: for a WAL segment, the wrapper answers "no such file" (exit code 1) by itself only while the file `matriarch.no-archive.<pid of the
+ * startup process>` exists. Otherwise it passes an exit code of up to 125 on, and repeats a command that has a higher one: a broken archive then
+ * looks like one that hangs, and never like the end of the WAL.
+ *
+ * The wrapper needs neither the agent nor a script. It is in every snapshot of the standby, where it must hide no timeline.
+ */
 import { MARK } from '../../cluster/wal/timeline.ts'
 import type { ServerVersion } from '../version.ts'
 
-/**
- * PostgreSQL waits for `restore_command` without limit, shuts down when it is killed or exits with a code above 125, and reads a changed
- * one only at a start before version 14. So a standby's command runs inside a line of shell.
- *
- * Invariant: for a WAL segment, the line says "no such file" (exit code 1) in the command's place only while the file
- * `matriarch.no-archive.<pid of the startup process>` exists. Otherwise it passes an exit code of up to 125 on, and repeats a command that
- * has a higher one: a broken archive then looks like one that hangs, and never like the end of the WAL.
- * The line needs neither the agent nor a script. It is in every snapshot of the standby, where it must hide no timeline.
- */
+/** While this file exists, with the PID of the startup process appended to its name, the wrapper does not ask the archive. */
 export const SKIP_FILE = 'matriarch.no-archive.'
 /** What the wrapper runs between two attempts. */
 export const RETRY_PAUSE = 'sleep 1'
@@ -45,16 +48,17 @@ const LIMIT = [
  * the copy's startup process may get the same PID.
  */
 const NO_SKIP_IN_PITR = `; [ -e recovery.signal -a ! -e standby.signal ] && rm -f ${SKIP_FILE}$PPID`
+/** The form of `LIMIT` in release 5.2, which `unwrapped` must still recognize. */
 const LIMIT_OF_5_2 = [
   `; _f=%f; case $_f in *.history) if read _n 2>&- <${LIMIT_FILE}; then [ -e pg_wal/$_f ] && exit 1`,
   `if [ $((0x\${_f%%.*})) -gt "$_n" ]; then [ -e matriarch.promotion ] || exit 1`,
   `trap '[ $? != 0 ] || { echo "${MARK.trim()}" >pg_wal/$_f; exit 1; }' EXIT; fi; fi; esac`,
 ].join('; ')
-const IS_WANTED = `[ ! -e ${SKIP_FILE}$PPID ]`
+const SKIP_FILE_ABSENT = `[ ! -e ${SKIP_FILE}$PPID ]`
 /** The trap is needed because bash ignores the SIGQUIT of an immediate shutdown. */
-const HEAD = `; trap "exit 131" QUIT; while kill -0 $PPID && ${IS_WANTED}; do (eval '`
+const HEAD = `; trap "exit 131" QUIT; while kill -0 $PPID && ${SKIP_FILE_ABSENT}; do (eval '`
 /** `exit` keeps the subshell from being replaced by the command. The subshell can then be killed even if the command hangs in the kernel. */
-const TAIL = `'; exit); set -- $?; ${IS_WANTED} || break; [ $1 -gt 125 ] || exit $1; echo restore_command exited with $1 >&2; ${RETRY_PAUSE}; done; exit 1`
+const TAIL = `'; exit); set -- $?; ${SKIP_FILE_ABSENT} || break; [ $1 -gt 125 ] || exit $1; echo restore_command exited with $1 >&2; ${RETRY_PAUSE}; done; exit 1`
 /** The wrapper's possible beginnings. If the command gets too long with one, the next shorter one is used. The last is that of release 5.1. */
 const HEADS = [`: %f${LIMIT}${NO_SKIP_IN_PITR}${HEAD}`, `: %f${LIMIT}${HEAD}`, `: %f${HEAD}`]
 const KNOWN_HEADS = [...HEADS, `: %f${LIMIT_OF_5_2}${HEAD}`]

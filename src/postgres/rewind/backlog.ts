@@ -46,13 +46,14 @@ export class ArchiveBacklog {
   /** The two possible texts of `wal_not_archived`: one about segments that could not be copied, and one about the copies. */
   #unsaved: { readonly text: string } | null = null
   #copiesText: string | null = null
+  /** The segment in which this member's WAL ended at the last call of `inherit`. A repeated promotion at that position archives nothing again. */
   #lastInherited: string | null = null
   #copying: { readonly abort: AbortController; readonly ended: Promise<unknown> } | null = null
 
   constructor(parts: BacklogParts) {
     this.#parts = parts
-    this.copies = new WalCopies(parts, (left) => {
-      this.#copiesText = unarchivedText(left, this.#reportsGaps)
+    this.copies = new WalCopies(parts, (remaining) => {
+      this.#copiesText = unarchivedText(remaining, this.#reportsGaps)
       this.#report()
     })
   }
@@ -61,6 +62,7 @@ export class ArchiveBacklog {
     return walFolder(this.#parts.dataDirectory.path)
   }
 
+  /** Whether this member reports gaps itself, because the cluster has no `backup` section or is a standby cluster. */
   get #reportsGaps(): boolean {
     const { dynamic, timing } = this.#parts.config()
     return !isObject(dynamic['backup']) || Boolean(clusterSettings(dynamic, timing).standbyCluster)
@@ -75,11 +77,11 @@ export class ArchiveBacklog {
     const state = await peekClusterState(dataDirectory.path)
     if (state === null || state === 'in archive recovery' || state === 'shut down in recovery') return
     if (await dataDirectory.hasBackupLabel()) return
-    const left = await this.#archiveFor(BEFORE_START_MS, signal)
-    if (left.length === 0 || signal.aborted) return
+    const remaining = await this.#archiveWithin(BEFORE_START_MS, signal)
+    if (remaining.length === 0 || signal.aborted) return
     // A standby recycles WAL only at its restartpoints, so the copying usually stays ahead.
     const abort = new AbortController()
-    const ended = this.#copy(left, AbortSignal.any([abort.signal, server.watchSignal]))
+    const ended = this.#copy(remaining, AbortSignal.any([abort.signal, server.watchSignal]))
     this.#copying = { abort, ended }
     // Without an upstream the start does not wait for the copying, because the cluster may need this member as its leader. After a clean shutdown it
     // has no WAL to replay or receive, so it recycles no segment meanwhile.
@@ -87,14 +89,15 @@ export class ArchiveBacklog {
     const isDone = await withBudget(clock, COPY_BEFORE_START_MS, signal, (budget) =>
       Promise.race([ended.then(() => true), clock.sleep(COPY_BEFORE_START_MS, budget.signal).then(() => false)]),
     )
-    if (!isDone) log.warning(`The server starts while its unarchived WAL is still being copied: ${rangeText(left)}`)
+    if (!isDone)
+      log.warning(`The server starts while its unarchived WAL is still being copied: ${rangeText(remaining)}`)
   }
 
   /** Archives the backlog of the stopped server, or copies it for later. @returns why some of the backlog is still only in `pg_wal` */
   async secure(signal: AbortSignal): Promise<string | null> {
-    const left = await this.#archiveFor(BEFORE_START_MS, signal)
-    if (left.length === 0) return null
-    return signal.aborted ? 'the archiving of its WAL was cancelled' : this.#copy(left, signal)
+    const remaining = await this.#archiveWithin(BEFORE_START_MS, signal)
+    if (remaining.length === 0) return null
+    return signal.aborted ? 'the archiving of its WAL was cancelled' : this.#copy(remaining, signal)
   }
 
   /** Never throws. @returns why some of the WAL is still only in `pg_wal` */
@@ -104,7 +107,7 @@ export class ArchiveBacklog {
       await withBudget(this.#parts.clock, COPY_MS, signal, (budget) =>
         this.copies.save(names, budget.signal, (name) => rename(markOf(wal, name, 'ready'), markOf(wal, name, 'done'))),
       )
-      this.#endUnsaved()
+      this.#clearUnsavedReport()
       return null
     } catch (error) {
       const rest = await this.#unarchivedInWal()
@@ -120,7 +123,7 @@ export class ArchiveBacklog {
   /** As `secure`, with more time for a slow archive: the rewind that follows destroys what is left. */
   async beforeRewind(signal: AbortSignal): Promise<string | null> {
     const reason = await this.secure(signal)
-    return reason !== null && (await this.#archiveFor(ARCHIVE_FILE_MS, signal)).length > 0 ? reason : null
+    return reason !== null && (await this.#archiveWithin(ARCHIVE_FILE_MS, signal)).length > 0 ? reason : null
   }
 
   /**
@@ -155,11 +158,12 @@ export class ArchiveBacklog {
           this.#parts.log.error(`The former primary's WAL cannot be saved for the archive: ${errorText(error)}`)
         })
     const lacking = [...missing, ...unsaved]
+    // Only the first and the last missing segment are recorded, because the report names a range.
     await this.copies.noteMissing([...new Set([...lacking.slice(0, 1), ...lacking.slice(-1)])])
   }
 
   /** @returns the segments that are left */
-  async #archiveFor(limitMs: number, signal: AbortSignal): Promise<readonly string[]> {
+  async #archiveWithin(limitMs: number, signal: AbortSignal): Promise<readonly string[]> {
     // Two tasks must not work on the same `.ready` files, and a rewind must not change a segment that is being copied.
     this.#copying?.abort.abort()
     await this.#copying?.ended
@@ -167,9 +171,9 @@ export class ArchiveBacklog {
     if (ready.length === 0 || ((await archiveCommand(this.#parts, signal)) === null && !signal.aborted)) return []
     this.#parts.log.info(`Archiving the WAL that the stopped server had not: ${rangeText(ready)}`)
     await withBudget(this.#parts.clock, limitMs, signal, (budget) => archiveReadySegments(this.#parts, budget.signal))
-    const left = await this.#unarchivedInWal()
-    if (left.length === 0) this.#endUnsaved()
-    return left
+    const remaining = await this.#unarchivedInWal()
+    if (remaining.length === 0) this.#clearUnsavedReport()
+    return remaining
   }
 
   async #unarchivedInWal(): Promise<readonly string[]> {
@@ -196,10 +200,10 @@ export class ArchiveBacklog {
       if (isPrimary && (await exists(markOf(this.#wal, oldest, 'ready')))) return true
       return !this.#reportsGaps && !(await exists(join(this.#wal, oldest)))
     })
-    if (this.#unsaved === report) this.#endUnsaved()
+    if (this.#unsaved === report) this.#clearUnsavedReport()
   }
 
-  #endUnsaved(): void {
+  #clearUnsavedReport(): void {
     this.#unsaved = null
     this.#report()
   }

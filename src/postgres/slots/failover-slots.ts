@@ -20,7 +20,10 @@ export interface FailoverSlotFacts {
   readonly recorded?: ReadonlySet<string>
 }
 
-/** `only-copy`: the slot is kept, and the leader has no record of it. */
+/**
+ * What a former primary does with its original slot. `only-copy`: it keeps the slot, which may be the last one, because the leader has no record of
+ * it.
+ */
 export type OwnSlotFate = 'keep' | 'only-copy' | 'drop'
 
 /**
@@ -58,14 +61,14 @@ export function ownSlotFate(slot: SlotFact, facts: FailoverSlotFacts): OwnSlotFa
   const record = onPrimary(view, slot.name)
   if (!record) return 'keep'
   const isAnother = record.database !== slot.database || record.plugin !== slot.plugin
-  return isAnother || isInTheWay(facts) ? 'drop' : 'keep'
+  return isAnother || blocksOtherSlotSync(facts) ? 'drop' : 'keep'
 }
 
 /**
  * Whether this standby's own failover slots should be dropped: they block PostgreSQL's synchronization of another slot, and the primary has them
  * all.
  */
-function isInTheWay({ situation: { view }, observation }: FailoverSlotFacts): boolean {
+function blocksOtherSlotSync({ situation: { view }, observation }: FailoverSlotFacts): boolean {
   const own = observation.slots.filter(isOwnFailoverSlot).map(({ name }) => name)
   const others = Object.keys(view.status.logicalSlots ?? {}).filter((name) => !own.includes(name))
   return others.some((name) => onPrimary(view, name)?.failover) && own.every((name) => onPrimary(view, name))

@@ -16,14 +16,24 @@ import { isUnrecorded } from './unrecorded.ts'
 const RECORDED_MARK = 'matriarch.recorded'
 
 /** Where `ReplicationSlotOnDisk` has its fields, in the format that PostgreSQL 17 introduced. */
-const STATE = { format: 5, formatAt: 8, persistencyAt: 84, confirmedAt: 112, syncedAt: 193, failoverAt: 194 } as const
+const STATE_FILE = {
+  format: 5,
+  formatAt: 8,
+  persistencyAt: 84,
+  confirmedAt: 112,
+  syncedAt: 193,
+  failoverAt: 194,
+} as const
 
 /** The position of a persistent failover slot that was created on this server; `null`: it is another kind of slot. */
 function ownFailoverPosition(state: Buffer): Lsn | null {
-  if (state.length <= STATE.failoverAt || state.readUInt32LE(STATE.formatAt) !== STATE.format) return null
+  if (state.length <= STATE_FILE.failoverAt || state.readUInt32LE(STATE_FILE.formatAt) !== STATE_FILE.format)
+    return null
   const isOwn =
-    state.readUInt32LE(STATE.persistencyAt) === 0 && state[STATE.syncedAt] === 0 && state[STATE.failoverAt] === 1
-  return isOwn ? parseLsn(Number(state.readBigUInt64LE(STATE.confirmedAt))) : null
+    state.readUInt32LE(STATE_FILE.persistencyAt) === 0 &&
+    state[STATE_FILE.syncedAt] === 0 &&
+    state[STATE_FILE.failoverAt] === 1
+  return isOwn ? parseLsn(Number(state.readBigUInt64LE(STATE_FILE.confirmedAt))) : null
 }
 
 function isMissing(error: unknown): boolean {
@@ -37,8 +47,11 @@ function isMissing(error: unknown): boolean {
  */
 export class SlotWitness {
   readonly #context: Pick<Context, 'config' | 'log'>
+  /** The failover slots that this server created as the primary and that the DCS lacks, with their confirmed positions. */
   readonly #unrecorded = new Map<string, Lsn>()
+  /** The failover slots that are known to have `RECORDED_MARK`. */
   #marked = new Set<string>()
+  /** The permanent slots into which `recreatedAmong` has put that mark. */
   #permanent = new Set<string>()
 
   constructor(context: Pick<Context, 'config' | 'log'>) {

@@ -1,3 +1,7 @@
+/*
+ * pg_basebackup and pg_rewind wait for ever if their source host vanishes. So the agent watches the program's I/O, asks the source with pg_isready
+ * when nothing moves, and ends the program once `judgeSilence` finds that the source is gone.
+ */
 import { elapsedMs } from '../../cluster/time.ts'
 import { successorOf, type Upstream } from '../../ports/upstream.ts'
 import { type ConnectionKeywords, printConninfo } from '../connection/conninfo.ts'
@@ -16,7 +20,7 @@ const KEEPALIVES = 'keepalives_idle=10 keepalives_interval=5 keepalives_count=22
 /** An exit code of pg_isready. */
 const NO_RESPONSE = 2
 const CHECKS_PER_TTL = 6
-const LOOK_MS = 1000
+const POLL_MS = 1000
 
 export interface SourceTool extends RunOptions {
   readonly name: SourceToolName
@@ -31,23 +35,23 @@ export interface SourceTool extends RunOptions {
 /** `outage`: the program failed because of something outside of this host, which says nothing about the local data. */
 export type SourceToolResult = RunResult & { readonly outage?: string }
 
-/** Runs a program that reads another server, with the same session settings as the agent's own connections, until `judgeSilence` ends it. */
+/** Runs a program that reads another server, with the same session settings as the agent's own connections. */
 export async function runSourceTool(
   { agent, commands, config, clock, settings }: Pick<Context, 'agent' | 'commands' | 'config' | 'clock' | 'settings'>,
   { name, version, upstream, source, args, ...options }: SourceTool,
 ): Promise<SourceToolResult> {
-  const { password: _hidden, sslpassword: _lent, ...open } = source
-  const conninfo = `${printConninfo(open, majorOf(version) || Number.POSITIVE_INFINITY)} ${KEEPALIVES}`
+  const { password: _hidden, sslpassword: _lent, ...withoutSecrets } = source
+  const conninfo = `${printConninfo(withoutSecrets, majorOf(version) || Number.POSITIVE_INFINITY)} ${KEEPALIVES}`
   const env = { ...toolSession(config(), source, version), ...options.env }
   const { ttlMs } = settings()
-  const over = new AbortController()
-  const signal = AbortSignal.any([options.signal, over.signal])
+  const ended = new AbortController()
+  const signal = AbortSignal.any([options.signal, ended.signal])
   const responds = async (): Promise<boolean> =>
     (await commands.tool('pg_isready', [`--dbname=${conninfo}`], { env, signal })).code !== NO_RESPONSE
   let outage = null as string | null
   const watch = async (pid: number): Promise<void> => {
     let io: string | null = null
-    const hasMoved = async (): Promise<boolean> => {
+    const hasDoneIo = async (): Promise<boolean> => {
       const before = io
       io = await readText(`/proc/${pid}/io`)
       return io !== before
@@ -56,12 +60,13 @@ export async function runSourceTool(
     while (!signal.aborted) {
       const successor = successorOf(upstream, agent?.()?.lastView() ?? null)
       // pg_isready is run sparingly: each run costs the source a connection, and a checkpoint can keep the program waiting for minutes.
-      const asks = successor !== null || elapsedMs(since, clock.now()) >= ttlMs / CHECKS_PER_TTL
+      const isProbeDue = successor !== null || elapsedMs(since, clock.now()) >= ttlMs / CHECKS_PER_TTL
       // An unanswered pg_isready takes seconds, in which data may have come, so the progress is checked again.
-      if ((await hasMoved()) || (asks && ((await responds()) || (await hasMoved())))) since = clock.now()
-      else if (asks) outage = judgeSilence({ tool: name, silentMs: elapsedMs(since, clock.now()), ttlMs, successor })
-      if (outage !== null) return over.abort()
-      await clock.sleep(LOOK_MS, signal)
+      if ((await hasDoneIo()) || (isProbeDue && ((await responds()) || (await hasDoneIo())))) since = clock.now()
+      else if (isProbeDue)
+        outage = judgeSilence({ tool: name, silentMs: elapsedMs(since, clock.now()), ttlMs, successor })
+      if (outage !== null) return ended.abort()
+      await clock.sleep(POLL_MS, signal)
     }
   }
   const onStart = (pid: number): void => {
@@ -69,6 +74,6 @@ export async function runSourceTool(
     void watch(pid)
   }
   const result = await commands.tool(name, args(conninfo), { ...options, env, signal, onStart, killsTree: true })
-  over.abort()
+  ended.abort()
   return outage === null || result.code === 0 ? result : { ...result, outage }
 }

@@ -56,7 +56,7 @@ interface PendingWrite {
 }
 
 /**
- * Joins one member's Raft core with its state machine (the keys and leases, `kvs`) and its waiting requests. It is pure: its owner writes, sends and
+ * Joins one member's Raft core with its state machine (the keys and leases, `kvs`) and its waiting requests. It does no I/O: its owner writes, sends and
  * ticks for it.
  */
 export class Replica {
@@ -179,14 +179,15 @@ export class Replica {
     for (;;) {
       const learned = yield* this.raft.flush(send)
       if (!learned) return
-      this.#learn(learned)
+      this.#applyLearned(learned)
       onApplied(learned.committed)
       const compaction = this.#compact()
       if (compaction) yield compaction
     }
   }
 
-  #learn({ snapshot, committed, reads }: Learned): void {
+  /** Passes the core's news to the state machine and to the waiting callers: a snapshot from the leader, committed entries, and confirmed reads. */
+  #applyLearned({ snapshot, committed, reads }: Learned): void {
     const before = this.#kvs.index
     if (snapshot) this.#install(snapshot)
     for (const entry of committed) this.#apply(entry.index, entry.term, commandOf(entry.body))

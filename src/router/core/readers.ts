@@ -1,3 +1,7 @@
+/*
+ * Chooses the standbys to which the router sends read-only clients. A standby qualifies if its last report (`picture`) says that it serves reads, and
+ * if it has the same site and system identifier as the primary (`target`).
+ */
 import { elapsedMs, type Instant } from '../../cluster/time.ts'
 import type { MemberSeen, Target } from './route.ts'
 
@@ -18,9 +22,9 @@ export interface Readers {
 export const NO_READERS: Readers = { chosen: [], fitSince: {} }
 
 /** A member must be healthy for this long before it serves read-only clients again, because a pooler closes connections whenever its list changes. */
-const BACK_MS = 10_000
+const READMIT_AFTER_MS = 10_000
 
-/** Removes unhealthy replicas at once, and restores them after `BACK_MS`. */
+/** Removes unhealthy replicas at once, and restores them after `READMIT_AFTER_MS`. */
 export function chooseReaders(
   before: Readers,
   {
@@ -38,7 +42,7 @@ export function chooseReaders(
   const serves = (member: string): boolean => before.chosen.some((one) => one.member === member)
   const isFirst = before.chosen.length === 0
   const stable = fit.filter(
-    ({ member }) => isFirst || serves(member) || elapsedMs(fitSince[member] ?? now, now) >= BACK_MS,
+    ({ member }) => isFirst || serves(member) || elapsedMs(fitSince[member] ?? now, now) >= READMIT_AFTER_MS,
   )
   const standbys = stable.length > 0 ? stable : fit
   // PgBouncer takes only one port for a list of hosts, so standbys with another port than the first are left out.

@@ -18,7 +18,10 @@ export interface Step {
   readonly route: Route
 }
 
-/** Decides what happens to the clients of a pooler now. */
+/**
+ * Decides what happens to the clients of a pooler now. The route also remembers whether the other site was seen as a standby site, and forgets that
+ * when the clients change sites.
+ */
 export function step(facts: Facts): Step {
   const decided = decide(facts)
   const { route } = decided
@@ -30,17 +33,17 @@ export function step(facts: Facts): Step {
 function decide(facts: Facts): Step {
   for (const { name, judge } of RULES) {
     const action = judge(facts)
-    if (action) return { action, rule: name, route: after(action, facts) }
+    if (action) return { action, rule: name, route: routeAfter(action, facts) }
   }
   const { route } = facts
-  const picture = targetPicture(facts)
-  // `isSpent` means that the last hold ran out of time. Clients may be held again only once their member's last answer (`picture`) shows a
-  // writable server and no announcement of a planned stop (`handover`).
-  const isSpent = route.isSpent && (picture?.server !== 'writable' || picture.handover !== null)
+  const reported = targetPicture(facts)
+  // After a hold has run out of time (`isSpent`), clients may be held again only once the target member reports a writable server, and announces no
+  // planned stop (`handover`).
+  const isSpent = route.isSpent && (reported?.server !== 'writable' || reported.handover !== null)
   return { action: { kind: 'none' }, rule: null, route: isSpent === route.isSpent ? route : { ...route, isSpent } }
 }
 
-function after(action: Action, { route, now }: Facts): Route {
+function routeAfter(action: Action, { route, now }: Facts): Route {
   switch (action.kind) {
     case 'none':
       return route

@@ -46,7 +46,7 @@ export function findingsInPlace(source: SourceFacts, target: TargetFacts, more: 
     ...ofTarget(source, target),
     ...ofCollation(source, target, 'Rebuild them: reindexdb --all --concurrently'),
     ...ofLibraries(target, 'error', 'Install them on every host, or stop preloading them and restart the members'),
-    ...ofBothMethods(source),
+    ...ofCommonBlockers(source),
     ...(source.version < SLOTS_CARRIED_FROM ? ofLostSlots(source) : ofCarriedSlots(more.slots)),
     ...ofOriginsInPlace(source, target, more.parameters),
     ...ofLocksInPlace(source, target, more.parameters),
@@ -113,6 +113,7 @@ function ofTrial(errors: readonly TrialError[], release: string): readonly Findi
   return unknown.length > 0 ? [tooOld, ...others] : others
 }
 
+/** Warns of columns and indexes that store the results of functions whose output can change between major versions. */
 function ofStoredResults({ name, versionDependent }: DatabaseFacts): readonly Finding[] {
   if (versionDependent.count === 0) return []
   return [
@@ -176,7 +177,7 @@ function ofServer(source: SourceFacts): readonly Finding[] {
         'matriarchctl edit-config -s postgresql.parameters.wal_level=logical, then restart the members: matriarchctl restart CLUSTER_NAME --pending',
       ]),
     )
-  found.push(...ofCapacity(source), ...ofBothMethods(source), ...ofLostSlots(source))
+  found.push(...ofCapacity(source), ...ofCommonBlockers(source), ...ofLostSlots(source))
   if (source.superusers.count > 0)
     found.push(
       differs(null, `Clients are connected as superusers: ${named(source.superusers)}`, [
@@ -193,7 +194,7 @@ function ofServer(source: SourceFacts): readonly Finding[] {
 }
 
 /** These block a logical upgrade as well as one in place. */
-function ofBothMethods(source: SourceFacts): readonly Finding[] {
+function ofCommonBlockers(source: SourceFacts): readonly Finding[] {
   const found: Finding[] = []
   if (source.tablespaces.count > 0)
     found.push(

@@ -1,6 +1,7 @@
 /**
- * The forecast holds only for a settled cluster: the DCS, as last read, agrees with what the members say now, and no member is between two states.
- * Otherwise a loss may end differently from the forecast, because a view is up to a cycle old and the agents act on their own.
+ * `status` forecasts what the loss of each host would do. That forecast holds only for a settled cluster: the DCS, as last read, agrees with what the
+ * members say now, and no member is between two states. Otherwise a loss may end differently, because a view is up to a cycle old and the agents act
+ * on their own. This file says why a cluster is not settled. `teller` is the member that compiles the status.
  */
 import { pending } from '../../../cluster/keys/failover-request.ts'
 import { isNofailover, isNostream, isNosync, type Tags } from '../../../cluster/keys/tags.ts'

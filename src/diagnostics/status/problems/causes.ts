@@ -1,6 +1,9 @@
 /*
- * Links each problem to the one that it follows from. Invariant: every problem is an item of the list exactly once, because scripts
- * filter that list. A cause is as severe as its worst consequence, so a screen that lists only causes agrees with the exit code.
+ * One fault often causes several problems: a full disk stops a standby, and then commits wait. So `status` links each problem to its cause, and shows
+ * the DBA what to repair first.
+ *
+ * Invariant: every problem is an item of the list exactly once, because scripts filter that list. A cause is as severe as its worst consequence, so a
+ * screen that lists only causes agrees with the exit code.
  */
 import type { Action } from '../../../cluster/reports/advice-codes.ts'
 import type { Problem } from '../../../cluster/reports/problem.ts'
@@ -97,7 +100,7 @@ const CAUSES: Readonly<Partial<Record<StatusCode, Causes>>> = {
  * These consequences keep their advice, because following it ends the outage even while the cause lasts. The remedies of other consequences do not
  * work before the cause is gone.
  */
-const WAYS_OUT: readonly StatusCode[] = ['no_standby', 'clients_not_admitted']
+const KEEP_THEIR_ADVICE: readonly StatusCode[] = ['no_standby', 'clients_not_admitted']
 
 type Listed = Problem<StatusCode>
 
@@ -136,9 +139,10 @@ function causeOf({ code, member }: Listed, all: readonly Listed[], leader: strin
   )
 }
 
+/** Returns the root cause of one tree, with its consequences attached, followed by those consequences as items of their own. */
 function grouped([cause, ...rest]: readonly Listed[]): readonly Problem[] {
   if (!cause || rest.length === 0) return cause ? [cause] : []
   const severity = SEVERITIES.find((worst) => [cause, ...rest].some((one) => one.severity === worst)) ?? cause.severity
-  const consequences = rest.map((one) => (WAYS_OUT.includes(one.code) ? one : withoutAdvice(one)))
+  const consequences = rest.map((one) => (KEEP_THEIR_ADVICE.includes(one.code) ? one : withoutAdvice(one)))
   return [{ ...cause, severity, consequences }, ...markedWith(cause, rest)]
 }

@@ -6,14 +6,14 @@ import { commandLine } from '../advice/command-line.ts'
 import { type Found, way } from '../advice/ways.ts'
 import { type ClusterFacts, type HeardMember, heardMembers, successors } from '../facts.ts'
 
-function awaitsVersion({ report }: HeardMember): boolean {
+function awaitsMinorUpgrade({ report }: HeardMember): boolean {
   return report.pendingRestart.some((reason) => reason.startsWith('server_version:'))
 }
 
-/** A new WAL receiver loads the installed library, which need not fit the running server. */
+/** Whether this standby may be unable to stream again: a new WAL receiver loads the installed library, which may not fit the running server. */
 function mayNotReconnect(member: HeardMember, { view }: ClusterFacts): boolean {
   const tags = memberNamed(view, member.name)?.data.tags ?? {}
-  return awaitsVersion(member) && member.report.inRecovery === true && !isNostream(tags)
+  return awaitsMinorUpgrade(member) && member.report.inRecovery === true && !isNostream(tags)
 }
 
 export function pendingRestart(member: HeardMember, facts: ClusterFacts): Found | null {
@@ -39,13 +39,14 @@ export function pendingRestart(member: HeardMember, facts: ClusterFacts): Found 
       ways: [way('repair', `First correct what ${failed.name} could not start with.`, { member: failed.name })],
     }
   // A rolling restart refuses in a pause, and waits for a member that does not stream.
-  const isRolling = awaitsVersion(member) && !(isAtRisk && (settings.paused || !report.isStreaming))
+  const isRolling = awaitsMinorUpgrade(member) && !(isAtRisk && (settings.paused || !report.isStreaming))
   const command = isRolling
     ? commandLine`matriarchctl restart ${scope} --rolling`
     : commandLine`matriarchctl restart ${scope} ${name} --pending`
   // The advice has one command that restarts all such members in a safe order. The field `command` still restarts only this member, as in earlier
   // releases.
-  const isOneOfSeveral = !awaitsVersion(member) && members.filter((one) => one.report?.pendingRestart.length).length > 1
+  const isOneOfSeveral =
+    !awaitsMinorUpgrade(member) && members.filter((one) => one.report?.pendingRestart.length).length > 1
   const all = isOneOfSeveral ? commandLine`matriarchctl restart ${scope} --pending` : command
   const advice = isAtRisk
     ? 'Restart it now: the installed WAL receiver may not fit the running server.'

@@ -1,7 +1,7 @@
 /**
  * After a restore from a snapshot, the DCS has the `sync`, `status` and `failover` keys of an earlier time. An election that believed them could
  * promote a member that lacks commits, and the member that has them would be rewound. These rules look for signs of a restore, and then compare the
- * members' WAL instead.
+ * members' WAL instead. `trust.isConfirmed` means that this agent has seen a running primary keep the keys current, so none of this applies.
  */
 import { slotName } from '../../../cluster/connections/slot-name.ts'
 import { clusterTimeline } from '../../../cluster/keys/history.ts'
@@ -40,12 +40,14 @@ export function whyOutdated(facts: AgeFacts): string | null {
   const { view, settings, name, trust, position, answers } = facts
   if (trust.isConfirmed || settings.standbyCluster) return null
   if (isOlder(view.sync.version, trust.syncVersion)) return 'its sync key was rolled back'
-  const known = timelineOfPitr(facts) ?? lastTimeline(facts)
-  if (known === null) return null
+  const dcsTimeline = timelineOfPitr(facts) ?? lastTimeline(facts)
+  if (dcsTimeline === null) return null
   const timelines = answers.map((peer) => ({ name: peer.name, timeline: walOf(peer)?.timeline }))
-  const newer = [{ name, timeline: position?.timeline }, ...timelines].find(({ timeline }) => (timeline ?? 0) > known)
-  if (newer) return `it ends at timeline ${known}, ${newer.name} is on ${newer.timeline}`
-  return trust.timeline > known ? `it was rolled back from timeline ${trust.timeline} to ${known}` : null
+  const newer = [{ name, timeline: position?.timeline }, ...timelines].find(
+    ({ timeline }) => (timeline ?? 0) > dcsTimeline,
+  )
+  if (newer) return `it ends at timeline ${dcsTimeline}, ${newer.name} is on ${newer.timeline}`
+  return trust.timeline > dcsTimeline ? `it was rolled back from timeline ${trust.timeline} to ${dcsTimeline}` : null
 }
 
 /**
@@ -61,12 +63,12 @@ function lastTimeline({ view: { status, sync, history } }: ClusterFacts): number
 export function memberAhead(facts: AgeFacts): { readonly peer: PeerStatus; readonly because: string } | null {
   const { position, answers } = facts
   if (position === null) return null
-  const known = lastTimeline(facts) ?? Number.POSITIVE_INFINITY
+  const dcsTimeline = lastTimeline(facts) ?? Number.POSITIVE_INFINITY
   const [best] = answers
     .flatMap((peer) => {
       const wal = walOf(peer)
       // A member with less WAL on a newer timeline that the DCS knows has had a failed promotion. The usual comparison judges that case.
-      const hasMore = wal && isAhead(wal, position) && (wal.lsn > position.lsn || (wal.timeline ?? 0) > known)
+      const hasMore = wal && isAhead(wal, position) && (wal.lsn > position.lsn || (wal.timeline ?? 0) > dcsTimeline)
       return hasMore ? [{ peer, wal }] : []
     })
     .sort((a, b) => Number(isAhead(b.wal, a.wal)) - Number(isAhead(a.wal, b.wal)))
@@ -93,6 +95,7 @@ function silentMembers({ view, name, answers }: AgeFacts): readonly string[] {
   return [...silent.values()].sort()
 }
 
+/** Why promoting this member may lose commits: another member has more WAL, or its position is unknown. `null`: neither is the case. */
 function possibleLoss(facts: AgeFacts): string | null {
   const silent = silentMembers(facts)
   const unknown = silent.length > 0 ? `the WAL position of ${silent.join(', ')} is unknown` : null
@@ -139,9 +142,9 @@ function primaryAlive({ answers }: AgeFacts): string | null {
  * its old timeline, although that member lacks the last commits. Positions cannot prove that this extra WAL holds no commit, so only an
  * operator may give it up.
  */
-function adviceFor(facts: AgeFacts, isBounded: boolean): string {
+function adviceFor(facts: AgeFacts, hasTimeLimit: boolean): string {
   if (primaryAlive(facts) !== null) return 'Do not fail over: that would make a second primary'
-  if (isBounded) return 'Waiting, at most ttl'
+  if (hasTimeLimit) return 'Waiting, at most ttl'
   const best = silentMembers(facts).length === 0 ? memberAhead(facts)?.peer.name : undefined
   return best === undefined
     ? 'Start all members. Only if no host runs a primary, promote the one with the most data: matriarchctl failover --candidate NAME'
@@ -159,13 +162,13 @@ export const outdatedDcs: Rule<RaceFacts> = {
     const knownLoss = possibleLoss(facts)
     const loss = knownLoss ?? unlistedTimeline(facts)
     // Asynchronous mode prefers availability, as in any failover.
-    const isBounded = syncMode(settings) === 'off' || knownLoss === null
+    const hasTimeLimit = syncMode(settings) === 'off' || knownLoss === null
     const alive = primaryAlive(facts)
-    const because = `${outdated}, and ${alive ?? loss}. ${adviceFor(facts, isBounded)}`
-    const forLoss = isBounded
+    const because = `${outdated}, and ${alive ?? loss}. ${adviceFor(facts, hasTimeLimit)}`
+    const waitForMissingWal = hasTimeLimit
       ? waitAtMost('doubtful DCS', waitBegin(facts), facts, because)
       : waitWithoutEnd('acknowledged commits', because)
-    const waiting = alive === null ? loss !== null && forLoss : waitWithoutEnd('living primary', because)
+    const waiting = alive === null ? loss !== null && waitForMissingWal : waitWithoutEnd('living primary', because)
     if (waiting) return { ...waiting, ...waitAndCatchUp(facts) }
     const text = `Racing for the lock although ${outdated}: ${loss ?? 'no member has more WAL'}`
     return { verdict: 'undecided', notes: [warning(text)] }

@@ -17,6 +17,7 @@ export interface UpgradeFacts {
   /** `wanted` is the manifest's major version, and `running` that of the data in use. */
   readonly wanted: number
   readonly running: number
+  /** The value of the annotation `CONSENT`. */
   readonly consent: string
   /** The record of the last upgrade, or `null` if there was none. */
   readonly record: InPlaceRecord | null
@@ -27,12 +28,12 @@ export interface UpgradeFacts {
   readonly instances: number
   /** These replicas stream and may lead. They are sorted by the ordinals of their pods. */
   readonly candidates: readonly string[]
-  /** The replica that was left on the old version for a rollback says that it has the old data. */
+  /** The replica that was left on the old version reports that it has the old data, so a rollback is possible. */
   readonly hasWayBack: boolean
   /** All members stream, and no other change is under way. */
   readonly isSettled: boolean
   readonly isInWindow: boolean
-  /** Why PostgreSQL's query planner has no statistics yet after the upgrade. */
+  /** Why PostgreSQL's query planner has no statistics yet after the upgrade; `null`: it has them. */
   readonly statistics: string | null
   /** WAL-G makes the backups. It has one archive for each major version. */
   readonly hasWalG: boolean
@@ -84,17 +85,17 @@ function begin(facts: UpgradeFacts): UpgradeVerdict {
   const kept = facts.candidates.at(-1) ?? null
   if (kept === null && facts.instances > 1)
     return underWay('the upgrade needs a replica that streams and may lead, as the way back')
-  const doubts = [
+  const reasonsToAsk = [
     earlierAttempt(facts),
     facts.reservation,
     facts.isStrict
       ? 'synchronous_mode_strict would be suspended: commits have only one copy until a replica is reinitialized'
       : null,
     kept === null ? 'no replica can keep the old data as the way back' : null,
-  ].filter((doubt) => doubt !== null)
-  if (doubts.length > 0 && !agrees(facts, 'begin'))
-    return refused(`${doubts.join('; ')}. To upgrade now: ${command(facts, 'begin')}`)
-  if (!facts.isInWindow && !agrees(facts, 'begin'))
+  ].filter((reason) => reason !== null)
+  if (reasonsToAsk.length > 0 && !hasConsent(facts, 'begin'))
+    return refused(`${reasonsToAsk.join('; ')}. To upgrade now: ${command(facts, 'begin')}`)
+  if (!facts.isInWindow && !hasConsent(facts, 'begin'))
     return underWay(
       `the upgrade begins in the next of spec.maintenanceWindows. To upgrade now: ${command(facts, 'begin')}`,
     )
@@ -122,11 +123,11 @@ function earlierAttempt({ record, wanted, hasWalG }: UpgradeFacts): string | nul
 function finish(facts: UpgradeFacts, record: InPlaceRecord): UpgradeVerdict {
   const version = `PostgreSQL ${record.new.major}`
   if (record.phase === 'starting' || facts.primary === null) return underWay(`${version} starts`)
-  if (facts.statistics !== null && !agrees(facts, 'finish'))
+  if (facts.statistics !== null && !hasConsent(facts, 'finish'))
     return underWay(
       `${version} runs; ${facts.statistics}. To end the upgrade without them: ${command(facts, 'finish')}`,
     )
-  if (record.kept === null || agrees(facts, 'finish'))
+  if (record.kept === null || hasConsent(facts, 'finish'))
     return underWay('the upgrade is finished', nextStep(record, { phase: 'finished' }))
   return underWay(
     `${version} runs. ${record.kept} keeps the data of ${record.old.major} as the way back, and cannot take over. To finish: ${command(facts, 'finish')}`,
@@ -139,7 +140,7 @@ function goBack(facts: UpgradeFacts, record: InPlaceRecord): UpgradeVerdict {
   const stay = `To stay, set spec.postgresql.version to ${record.new.major}`
   if (!facts.hasWayBack)
     return underWay(`no running member says that it has the data of PostgreSQL ${old.major}. ${stay}`)
-  if (!agrees(facts, 'back'))
+  if (!hasConsent(facts, 'back'))
     return underWay(
       `going back to PostgreSQL ${old.major} LOSES all that was written since the upgrade. ${stay}. To go back: ${command(facts, 'back')}`,
     )
@@ -151,11 +152,11 @@ function goBack(facts: UpgradeFacts, record: InPlaceRecord): UpgradeVerdict {
 
 type Decision = 'begin' | 'finish' | 'back'
 
-const wordOf = ({ record }: UpgradeFacts, decision: Decision): string => `${decision}-${record?.step ?? 0}`
-const agrees = (facts: UpgradeFacts, decision: Decision): boolean => facts.consent === wordOf(facts, decision)
+const consentValue = ({ record }: UpgradeFacts, decision: Decision): string => `${decision}-${record?.step ?? 0}`
+const hasConsent = (facts: UpgradeFacts, decision: Decision): boolean => facts.consent === consentValue(facts, decision)
 
 function command(facts: UpgradeFacts, decision: Decision): string {
-  return `kubectl annotate --overwrite -n ${facts.namespace} postgresql ${facts.name} ${CONSENT}=${wordOf(facts, decision)}`
+  return `kubectl annotate --overwrite -n ${facts.namespace} postgresql ${facts.name} ${CONSENT}=${consentValue(facts, decision)}`
 }
 
 /**

@@ -63,7 +63,10 @@ export class Refusals {
     this.#files = parts.files
   }
 
-  /** Asks the running server, before it gets its parameters, whether all libraries in them are installed. */
+  /**
+   * Removes preload libraries that are not installed from the parameters before they are written, because the next start would fail with them. The
+   * running server is asked which ones exist.
+   */
   async leaveOutLibraries(signal: AbortSignal): Promise<void> {
     for (const name of PRELOAD_PARAMETERS) await this.#leaveOutMissing(name, signal)
   }
@@ -83,8 +86,8 @@ export class Refusals {
     }
     const rules = [...refusedAccess.values()].map((one) => one.complaint)
     problems.report('access_file_refused', rules.length === 0 ? null : rules.join('; '))
-    const isNews = problems.report('parameter_refused', broken ?? this.#leftOutReport())
-    if (isNews && broken !== null) log.error(broken)
+    const hasChanged = problems.report('parameter_refused', broken ?? this.#leftOutReport())
+    if (hasChanged && broken !== null) log.error(broken)
   }
 
   async #checkAccessFile(file: AccessFile, signal: AbortSignal): Promise<void> {
@@ -105,7 +108,7 @@ export class Refusals {
       return
     }
     const good = await lastAccepted(file, config, text)
-    const what = `PostgreSQL refuses ${file}: ${refused.slice(0, 3).map(complaint).join('; ')}`
+    const what = `PostgreSQL refuses ${file}: ${refused.slice(0, 3).map(refusedRuleText).join('; ')}`
     const rest = good === null ? 'it will not start with them' : 'the last rules that it accepted stay in force'
     this.#files.state.refuseAccess(file, { text, complaint: `${what}; ${rest}` })
     this.#parts.log.error(`${what}; ${rest}`)
@@ -177,8 +180,8 @@ export class Refusals {
       )
     const refused = leftOut('refused value')
     const shown = (list: readonly Setting[]): string => list.map(({ name, value }) => `${name} = '${value}'`).join(', ')
-    const takenBack = Array.from(refusedValues, ([name, { value }]) => ({ name, value }))
-    const values = shown([...takenBack, ...refused.filter(({ kept }) => kept !== null)])
+    const reverted = Array.from(refusedValues, ([name, { value }]) => ({ name, value }))
+    const values = shown([...reverted, ...refused.filter(({ kept }) => kept !== null)])
     const unset = shown(refused.filter(({ kept }) => kept === null))
     const names = (...reasons: readonly LeftOut[]): string =>
       leftOut(...reasons)
@@ -193,13 +196,13 @@ export class Refusals {
       readOnly && `the agent leaves out what is read-only in PostgreSQL: ${readOnly}`,
     ]
     const text = sentences.filter(Boolean).join('; ')
-    const isLibrary = [...takenBack, ...refused].some(({ name }) => name.endsWith('_preload_libraries'))
+    const isLibrary = [...reverted, ...refused].some(({ name }) => name.endsWith('_preload_libraries'))
     return text === '' ? null : { text, reasons: isLibrary ? ['preload_library_refused'] : [] }
   }
 }
 
 /** The error text for a refused rule. Its line number counts only the configured rules, not the header that the agent writes before them. */
-function complaint(row: SqlRow): string {
+function refusedRuleText(row: SqlRow): string {
   const line = Number(row['line_number']) - (HEADER.split('\n').length - 1)
   return `line ${line}: ${inOneLine(nullableText(row, 'error') ?? '', 150)}`
 }
