@@ -52,7 +52,7 @@ export class SettingsSource {
     this.minimumTiming = minimumTiming
     this.#log = log
     this.#problems = problems
-    this.#report()
+    this.#reportIgnoredValues()
   }
 
   /** Applies a new dynamic configuration from the DCS. Returns false if it cannot be used. */
@@ -109,14 +109,17 @@ export class SettingsSource {
     this.config = outcome.config
     this.configuredBinDir = outcome.config.postgresql.binDir
     this.usePrograms(this.#binDir)
-    this.#report()
+    this.#reportIgnoredValues()
     return true
   }
 
   /** Publishes the ignored values of the dynamic configuration as a problem, so that every list of members shows them. */
-  #report(): void {
+  #reportIgnoredValues(): void {
     const { unusable } = this.config
-    this.#problems.report('dynamic_configuration', unusable.length === 0 ? null : listed(unusable.map(printProblem)))
+    this.#problems.report(
+      'dynamic_configuration',
+      unusable.length === 0 ? null : joinWithinLimit(unusable.map(printProblem)),
+    )
   }
 }
 
@@ -124,7 +127,7 @@ export class SettingsSource {
 const LISTED_MAX = 270
 
 /** Joins as many texts as fit, and counts the rest. */
-function listed(texts: readonly string[]): string {
+function joinWithinLimit(texts: readonly string[]): string {
   let shown = texts[0] ?? ''
   for (const [i, text] of texts.entries()) {
     if (i === 0) continue

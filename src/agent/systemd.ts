@@ -25,19 +25,19 @@ export class ServiceState {
     this.#log = log
   }
 
-  /** Never rejects. */
+  /** Reports READY after `START_GRACE_MS`, unless the start has ended by then. It never rejects. */
   async starts(): Promise<void> {
     if (!this.#send) return
     const { signal } = this.#starting
     await this.#clock.sleep(START_GRACE_MS, signal)
     if (signal.aborted) return
     this.#isWaiting = true
-    this.#tell('READY=1', 'STATUS=Still starting, usually waiting for the DCS: see the log')
+    this.#notify('READY=1', 'STATUS=Still starting, usually waiting for the DCS: see the log')
   }
 
   runs(): void {
     this.#endStart()
-    this.#tell('READY=1', 'STATUS=')
+    this.#notify('READY=1', 'STATUS=')
   }
 
   /** Confirms a reload at once while the agent is still starting, because `systemctl reload` would wait. The first cycle performs the reload. */
@@ -49,16 +49,16 @@ export class ServiceState {
 
   /** systemd ignores RELOADING=1 unless MONOTONIC_USEC is later than the time at which it sent the reload signal. `hrtime` reads CLOCK_MONOTONIC. */
   reloads(): void {
-    this.#tell('RELOADING=1', `MONOTONIC_USEC=${process.hrtime.bigint() / 1000n}`)
+    this.#notify('RELOADING=1', `MONOTONIC_USEC=${process.hrtime.bigint() / 1000n}`)
   }
 
   reloaded(): void {
-    this.#tell('READY=1')
+    this.#notify('READY=1')
   }
 
   stops(): void {
     this.#endStart()
-    this.#tell('STOPPING=1')
+    this.#notify('STOPPING=1')
   }
 
   #endStart(): void {
@@ -66,7 +66,7 @@ export class ServiceState {
     this.#isWaiting = false
   }
 
-  #tell(...assignments: readonly string[]): void {
+  #notify(...assignments: readonly string[]): void {
     const opening = this.#send
     if (!opening) return
     this.#last = this.#last

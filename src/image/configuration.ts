@@ -37,21 +37,25 @@ export type ImageConfiguration =
 /** This callback labels the pod. The agent does that itself only with Kubernetes as the DCS. */
 const LABEL_POD = '/usr/lib/matriarch/node/node /usr/lib/matriarch-image/label-pod.cjs'
 
-/** Builds a member's configuration files from the variables of its container, which docs/image.md lists. */
+/**
+ * Builds a member's configuration files from the variables of its container, which docs/image.md lists. They follow those of Spilo, Zalando's
+ * PostgreSQL image. The configuration that the user supplies as YAML or in `PATRONI_*` variables overrides the generated one.
+ */
 export function imageConfiguration(env: Environment, facts: ImageFacts): ImageConfiguration {
   const variables = new Variables(env)
   const places = readPlaces(variables)
   const scope = variables.word('SCOPE') ?? 'dummy'
-  const own = variables.mapping('SPILO_CONFIGURATION') ?? variables.mapping('PATRONI_CONFIGURATION') ?? {}
-  const agents = readEnvironment(env)
-  variables.problems.push(...agents.warnings)
-  const user = merged(own, addConditional(agents.document, agents.conditional))
+  const yamlVariable = variables.mapping('SPILO_CONFIGURATION') ?? variables.mapping('PATRONI_CONFIGURATION') ?? {}
+  const patroniVariables = readEnvironment(env)
+  variables.problems.push(...patroniVariables.warnings)
+  const userConfig = merged(yamlVariable, addConditional(patroniVariables.document, patroniVariables.conditional))
 
-  const users = readUsers(variables, user)
-  const major = chosenMajor(variables, facts, user)
+  const users = readUsers(variables, userConfig)
+  const major = chosenMajor(variables, facts, userConfig)
   const certificates = readCertificates(variables, places, 'SSL')
-  const rest = readCertificates(variables, places, 'SSL_RESTAPI')
+  const restCertificates = readCertificates(variables, places, 'SSL_RESTAPI')
   const backups = backupSettings(variables, { facts, places, major }, scope)
+  // The origin is where the first data come from, if not from initdb: a clone, or the source of a standby cluster.
   const origin = readOrigin(variables, { facts, places, major }, { scope, archive: backups })
   const login = readHumanLogin(variables, { facts, places, major })
   const hasCron = facts.libraries[major]?.includes('pg_cron') ?? false
@@ -72,9 +76,10 @@ export function imageConfiguration(env: Environment, facts: ImageFacts): ImageCo
     restapi: {
       listen: `*:${apiPort}`,
       connect_address: variables.text('RESTAPI_CONNECT_ADDRESS') ?? `${address}:${apiPort}`,
-      ...(rest.isOwn ? {} : { certfile: rest.certificate, keyfile: rest.key }),
+      // `isOwn` means that no variable provides a certificate. The image then makes a self-signed one for PostgreSQL only.
+      ...(restCertificates.isOwn ? {} : { certfile: restCertificates.certificate, keyfile: restCertificates.key }),
       ...(Object.keys(routerPassword).length > 0 ? { routers: { username: 'router', ...routerPassword } } : {}),
-      ...(rest.authority ? { cafile: rest.authority } : {}),
+      ...(restCertificates.authority ? { cafile: restCertificates.authority } : {}),
     },
     bootstrap: {
       dcs: firstSettings(facts, { ...origin.dynamic, ...(backups ? { backup: backups.section } : {}) }),
@@ -95,9 +100,9 @@ export function imageConfiguration(env: Environment, facts: ImageFacts): ImageCo
       ...(callback ? { callbacks: { on_start: callback, on_stop: callback, on_role_change: callback } } : {}),
     },
   }
-  const completed = withImageDefaults(user, variables, { major, defaults: initdbOptions(variables) })
+  const completed = withImageDefaults(userConfig, variables, { major, defaults: initdbOptions(variables) })
   const { document: whole, note: aboutLibraries } = withoutSpiloLibraries(merged(document, completed), facts, major)
-  variables.problems.push(...missingPrograms(whole, facts.hasWalG ? MISSING : MISSING_WITHOUT_WALG))
+  variables.problems.push(...missingPrograms(whole, facts.hasWalG ? MISSING_PROGRAMS : MISSING_WITHOUT_WALG))
   const pooler = readPooler(variables, places)
   // CRONTAB runs only with ENABLE_CRONTAB, because earlier images ignored it. A manifest may still list jobs that run elsewhere by now, or must not
   // run.
@@ -109,7 +114,7 @@ export function imageConfiguration(env: Environment, facts: ImageFacts): ImageCo
     { path: `${places.run}/postgres.yml`, text: printYaml(whole, { sortKeys: false }) },
     { path: statements, text: firstStatements(users, login.role, hasCron) },
     ...certificates.files,
-    ...rest.files,
+    ...restCertificates.files,
     ...login.files,
     // The operator reads this file, and shows it in the cluster's status.
     { path: `${places.run}/login-problem`, text: login.problem ?? '' },
@@ -169,7 +174,7 @@ export function merged(base: JsonObject, over: JsonObject): JsonObject {
  * Matches the programs of Spilo that this image lacks. A setting that calls one is refused, because an `archive_command` that always fails would fill
  * the volume with WAL.
  */
-const MISSING = /(\bwal-e(?!\.d)|(?<![\w.-])\/scripts\/(?!restore_command\.sh)\w[\w.-]*)/
+const MISSING_PROGRAMS = /(\bwal-e(?!\.d)|(?<![\w.-])\/scripts\/(?!restore_command\.sh)\w[\w.-]*)/
 const MISSING_WITHOUT_WALG = /(\bwal-[eg](?!\.d)|(?<![\w.-])\/scripts\/\w[\w.-]*)/
 
 function missingPrograms(value: Json, missing: RegExp, key = ''): readonly string[] {

@@ -52,7 +52,7 @@ export async function labelPod(callback: Callback, env: Environment, clock: Cloc
   const http = createHttpClient({ tls, userAgent: 'Matriarch-image' }, clock)
   const api: Api = { server, http, clock, budget: budgetOf(clock, WAIT_MS, new AbortController().signal) }
   try {
-    return await apply(api, labellingFor(callback, env), callback.scope, env)
+    return await patchPodAndEndpoints(api, labellingFor(callback, env), callback.scope, env)
   } finally {
     http.close()
   }
@@ -65,7 +65,12 @@ interface Api {
   readonly budget: Budget
 }
 
-async function apply(api: Api, labelling: Labelling, scope: string, env: Environment): Promise<string | null> {
+async function patchPodAndEndpoints(
+  api: Api,
+  labelling: Labelling,
+  scope: string,
+  env: Environment,
+): Promise<string | null> {
   const namespace = `/api/v1/namespaces/${encodeURIComponent(env['POD_NAMESPACE'] || 'default')}`
   const labels = { [env['KUBERNETES_ROLE_LABEL'] || 'spilo-role']: labelling.label }
   const pod = await patch(api, `${namespace}/pods/${encodeURIComponent(env['HOSTNAME'] ?? '')}`, {

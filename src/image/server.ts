@@ -22,7 +22,7 @@ const OWN_PLUGINS = ['pgoutput', 'test_decoding']
 const ADDED_PLUGINS = ['wal2json', 'pglogical', 'pglogical_output', 'decoderbufs']
 
 /** @returns the major version to run; that of existing data always wins, because no other can open them */
-export function chosenMajor(variables: Variables, facts: ImageFacts, user: JsonObject): string {
+export function chosenMajor(variables: Variables, facts: ImageFacts, userConfig: JsonObject): string {
   const [newest = ''] = facts.majors
   const asked = variables.text('PGVERSION')
   if (facts.dataMajor !== null) {
@@ -32,7 +32,7 @@ export function chosenMajor(variables: Variables, facts: ImageFacts, user: JsonO
       )
     return facts.dataMajor
   }
-  const postgresql = user['postgresql']
+  const postgresql = userConfig['postgresql']
   const named = isObject(postgresql) && /^\/usr\/lib\/postgresql\/(\d+)\/bin\/?$/.exec(textForm(postgresql['bin_dir']))
   const major = named ? (named[1] ?? newest) : (asked ?? newest)
   if (facts.majors.includes(major)) return major

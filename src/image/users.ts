@@ -1,6 +1,6 @@
-/*
- * Reads the names and passwords of the superuser, the replication user and the optional admin role from the container's variables. The parameter
- * `user` is the configuration that the user has supplied, which may name the first two instead.
+/**
+ * Reads the names and passwords of the superuser, the replication user and the optional admin role from the container's variables. The
+ * configuration that the user has supplied (`userConfig`) may name the first two instead.
  */
 import type { JsonObject } from '../cluster/text/json.ts'
 import { isObject } from '../cluster/text/json.ts'
@@ -19,13 +19,13 @@ export interface Users {
 }
 
 /** These are Spilo's default passwords. They are public, so the image only mentions them in its error and never uses them by default. */
-const KNOWN = { SUPERUSER: 'zalando', STANDBY: 'standby' }
+const SPILO_PASSWORDS = { SUPERUSER: 'zalando', STANDBY: 'standby' }
 
-export function readUsers(variables: Variables, user: JsonObject): Users {
+export function readUsers(variables: Variables, userConfig: JsonObject): Users {
   const password = variables.text('PGPASSWORD_ADMIN')
   return {
-    superuser: readUser(variables, 'SUPERUSER', 'postgres', configured(user, 'superuser')),
-    replication: readUser(variables, 'STANDBY', 'standby', configured(user, 'replication')),
+    superuser: readUser(variables, 'SUPERUSER', 'postgres', configured(userConfig, 'superuser')),
+    replication: readUser(variables, 'STANDBY', 'standby', configured(userConfig, 'replication')),
     admin: password === null ? null : { username: variables.word('PGUSER_ADMIN') ?? 'admin', password },
   }
 }
@@ -39,22 +39,27 @@ export function passwordKeys(variables: Variables, name: string): JsonObject {
   return { ...(password === null ? {} : { password }), ...(file === null ? {} : { password_file: file }) }
 }
 
-function readUser(variables: Variables, name: keyof typeof KNOWN, otherwise: string, given: JsonObject): User {
+function readUser(
+  variables: Variables,
+  name: keyof typeof SPILO_PASSWORDS,
+  otherwise: string,
+  given: JsonObject,
+): User {
   const variable = `PGPASSWORD_${name}`
   const keys = passwordKeys(variables, variable)
   if (![keys, given].some((one) => typeof one['password'] === 'string' || typeof one['password_file'] === 'string'))
     variables.problems.push(
-      `${variable}: is not set, nor is ${variable}_FILE; all members need the same password; Spilo's default was '${KNOWN[name]}'`,
+      `${variable}: is not set, nor is ${variable}_FILE; all members need the same password; Spilo's default was '${SPILO_PASSWORDS[name]}'`,
     )
   const username = variables.word(`PGUSER_${name}`) ?? given['username']
   return { username: typeof username === 'string' ? username : otherwise, ...keys }
 }
 
 /** Reads a user's entry from `postgresql.authentication` of the user-supplied configuration. */
-function configured(user: JsonObject, role: string): JsonObject {
+function configured(userConfig: JsonObject, role: string): JsonObject {
   const found = ['postgresql', 'authentication', role].reduce<JsonObject>((inner, key) => {
     const next = inner[key]
     return isObject(next) ? next : {}
-  }, user)
+  }, userConfig)
   return found
 }

@@ -152,13 +152,13 @@ export class KubernetesApi {
   }
 
   /**
-   * Passes each change after `revision` to `tell`, until the server ends the watch. The caller then has to list again.
+   * Passes each change after `revision` to `onChange`, until the server ends the watch. The caller then has to list again.
    * @returns the reason why the watch has ended
    */
   async watch(
     kind: WatchedKind,
     at: { readonly namespace: string; readonly selector: Readonly<Record<string, string>>; readonly revision: string },
-    tell: (object: JsonObject, isGone: boolean) => void,
+    onChange: (object: JsonObject, isGone: boolean) => void,
     signal: AbortSignal,
   ): Promise<string> {
     const query = { ...selectorQuery(at.selector), watch: 'true', resourceVersion: at.revision, timeoutSeconds: '600' }
@@ -173,7 +173,7 @@ export class KubernetesApi {
       for (const line of lines) {
         const event = parseJson(line)
         if (!isObject(event) || !isObject(event['object']) || event['type'] === 'ERROR') return 'the watch has expired'
-        tell(event['object'], event['type'] === 'DELETED')
+        onChange(event['object'], event['type'] === 'DELETED')
       }
       if (rest.length > EVENT_MAX) return 'the watch was answered with an event that never ends'
     }

@@ -46,6 +46,7 @@ export interface RoutingApi {
   currentPicture(signal: AbortSignal): Promise<RoutingPicture>
   /** @returns false if the planned stop that this answer refers to is already over */
   answer(answer: HoldAnswer): boolean
+  /** A router reports that it now sends its clients to this member, as after the cutover of an upgrade. */
   arrive(arrival: Arrival): void
   /** Waits until these routers have reported (by an `Arrival`) that they now send their clients to this member. */
   awaitArrivals(routers: readonly string[], limitMs: number, signal: AbortSignal): Promise<readonly string[]>

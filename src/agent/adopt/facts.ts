@@ -1,3 +1,6 @@
+// What `matriarch adopt` finds on a host before it puts a running, unmanaged PostgreSQL server under an agent, or joins the host to a cluster.
+// plan.ts chooses the steps from these facts.
+
 import type { JsonObject } from '../../cluster/text/json.ts'
 import type { RunningServer } from '../../config/generated.ts'
 

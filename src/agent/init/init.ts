@@ -39,9 +39,9 @@ import {
   standbyObstacle,
 } from './standby-files.ts'
 
-/*
- * `matriarch init` writes the configuration, passwords and TLS certificates for each host of a new cluster, and starts nothing. With
- * `--standby-of` the new cluster is a standby cluster, and `first` is the cluster that it follows.
+/**
+ * `matriarch init` writes the configuration, passwords and TLS certificates for each host of a new cluster, and starts nothing. With `--standby-of`
+ * the new cluster is a standby cluster, and the `FirstCluster` is its source: the cluster that it follows.
  */
 
 /** The content of each file, by relative path. */
@@ -71,12 +71,14 @@ export async function init(argv: readonly string[]): Promise<number> {
     process.stderr.write(`matriarch init: error: ${options}\nSee: matriarch init --help\n`)
     return 2
   }
-  const first = await firstClusterOf(options)
-  const tls = await tlsOf(options, first, Date.now())
+  const sourceCluster = await firstClusterOf(options)
+  const tls = await tlsOf(options, sourceCluster, Date.now())
   if (options.onlyCheck) return 0
-  const cluster = newCluster(options, first)
-  writeNewDirectory(options.out, filesOf(cluster, tls, first))
-  process.stdout.write(first ? standbySummary(cluster, options.out, tls, first) : summary(cluster, options.out, tls))
+  const cluster = newCluster(options, sourceCluster)
+  writeNewDirectory(options.out, filesOf(cluster, tls, sourceCluster))
+  process.stdout.write(
+    sourceCluster ? standbySummary(cluster, options.out, tls, sourceCluster) : summary(cluster, options.out, tls),
+  )
   return 0
 }
 
@@ -84,34 +86,34 @@ export async function init(argv: readonly string[]): Promise<number> {
 async function firstClusterOf(options: InitOptions): Promise<FirstCluster | null> {
   const { standbyOf, configDir, ca } = options
   if (standbyOf === null) return null
-  const first = await readFirstCluster(standbyOf, configDir, ca ?? standbyOf)
-  const obstacle = standbyObstacle(first, options)
+  const sourceCluster = await readFirstCluster(standbyOf, configDir, ca ?? standbyOf)
+  const obstacle = standbyObstacle(sourceCluster, options)
   if (obstacle !== null) throw new Error(obstacle)
   // After an upgrade in place, the member's file may still name the old programs.
-  if (first.major !== null && majorOf(binDirOf(options, first)) !== first.major)
+  if (sourceCluster.major !== null && majorOf(binDirOf(options, sourceCluster)) !== sourceCluster.major)
     throw new Error(
-      `the first cluster runs PostgreSQL ${first.major}, and ${binDirOf(options, first)} has another version: pass --bin-dir`,
+      `the first cluster runs PostgreSQL ${sourceCluster.major}, and ${binDirOf(options, sourceCluster)} has another version: pass --bin-dir`,
     )
-  return first
+  return sourceCluster
 }
 
-function binDirOf({ binDir }: InitOptions, first: FirstCluster | null): string {
-  return binDir ?? (textAt(first?.file ?? {}, ['postgresql', 'bin_dir']) || installedBinDir())
+function binDirOf({ binDir }: InitOptions, sourceCluster: FirstCluster | null): string {
+  return binDir ?? (textAt(sourceCluster?.file ?? {}, ['postgresql', 'bin_dir']) || installedBinDir())
 }
 
-function newCluster(options: InitOptions, first: FirstCluster | null): NewCluster {
-  const binDir = binDirOf(options, first)
+function newCluster(options: InitOptions, sourceCluster: FirstCluster | null): NewCluster {
+  const binDir = binDirOf(options, sourceCluster)
   const major = majorOf(binDir)
   const home = existsSync('/var/lib/pgsql') ? '/var/lib/pgsql' : '/var/lib/postgresql'
   const secret = (): string => randomBytes(16).toString('hex')
   return {
     ...options,
-    replication: options.replication ?? replicationOf(first?.dynamic ?? {}),
+    replication: options.replication ?? replicationOf(sourceCluster?.dynamic ?? {}),
     binDir,
     dataDir: options.dataDir ?? join(home, major, options.cluster),
     passwords: {
       rest: secret(),
-      router: textAt(first?.file ?? {}, ['restapi', 'routers', 'password']) || secret(),
+      router: textAt(sourceCluster?.file ?? {}, ['restapi', 'routers', 'password']) || secret(),
       raft: secret(),
       superuser: secret(),
       replication: secret(),
@@ -137,12 +139,12 @@ function majorOf(binDir: string): string {
 
 async function tlsOf(
   { cluster, hosts, witnesses, ca, days }: InitOptions,
-  first: FirstCluster | null,
+  sourceCluster: FirstCluster | null,
   nowMs: number,
 ): Promise<ClusterTls> {
   const certificates = new Map<Host, HostCertificate>()
   if (ca !== null) {
-    const authorities = first?.authorities ?? readAuthorities(ca)
+    const authorities = sourceCluster?.authorities ?? readAuthorities(ca)
     for (const host of [...hosts, ...witnesses])
       certificates.set(host, await hostCertificate(ca, host, nowMs, days, authorities))
     return { authorities, caKey: null, certificates }
@@ -156,19 +158,19 @@ async function tlsOf(
 function filesOf(
   cluster: NewCluster,
   { authorities, caKey, certificates }: ClusterTls,
-  first: FirstCluster | null,
+  sourceCluster: FirstCluster | null,
 ): Files {
   const files = new Map<string, string>([
     [TLS_FILES.ca, authorities],
-    [CLIENT_FILES.router, routerFile(cluster, first && routerPartner(first))],
+    [CLIENT_FILES.router, routerFile(cluster, sourceCluster && routerPartner(sourceCluster))],
     [CLIENT_FILES.prometheus, prometheusFile(cluster)],
   ])
   if (caKey !== null) files.set(TLS_FILES.caKey, caKey)
   for (const [host, { certificate, key, hasLocalhost }] of certificates) {
     const plain = memberFile(cluster, host, hasLocalhost)
-    const file = first ? standbyFile(plain, cluster, first) : plain
-    if (first && cluster.hosts.includes(host))
-      files.set(join(host.name, OTHER_SITE_FILE), printYaml(otherSiteFile(file, first), { sortKeys: false }))
+    const file = sourceCluster ? standbyFile(plain, cluster, sourceCluster) : plain
+    if (sourceCluster && cluster.hosts.includes(host))
+      files.set(join(host.name, OTHER_SITE_FILE), printYaml(otherSiteFile(file, sourceCluster), { sortKeys: false }))
     const text = cluster.witnesses.includes(host)
       ? printYaml(witnessFile(file), { sortKeys: false })
       : HEADER + printYaml(file, { sortKeys: false })
@@ -218,15 +220,15 @@ function replicationText(cluster: NewCluster): string {
   ].join(NEXT_LINE)
 }
 
-function standbySummary(cluster: NewCluster, out: string, tls: ClusterTls, first: FirstCluster): string {
-  const scope = textAt(first.file, ['scope'])
+function standbySummary(cluster: NewCluster, out: string, tls: ClusterTls, sourceCluster: FirstCluster): string {
+  const scope = textAt(sourceCluster.file, ['scope'])
   const [lacking = []] = cluster.hosts.map((host) =>
-    notCopied(first.file, standbyFile(memberFile(cluster, host, true), cluster, first)),
+    notCopied(sourceCluster.file, standbyFile(memberFile(cluster, host, true), cluster, sourceCluster)),
   )
   const settings = [
-    first.major === null
-      ? `the passwords and bootstrap.dcs of ${first.path}. If ${scope} has changed since, run init on one of its servers instead.`
-      : `the passwords of ${first.path}, and the present dynamic configuration of ${scope} without its slots.`,
+    sourceCluster.major === null
+      ? `the passwords and bootstrap.dcs of ${sourceCluster.path}. If ${scope} has changed since, run init on one of its servers instead.`
+      : `the passwords of ${sourceCluster.path}, and the present dynamic configuration of ${scope} without its slots.`,
     ...(lacking.length > 0 ? [`Not copied from that file: ${lacking.join(', ')}`] : []),
   ]
   return `Wrote ${[...cluster.hosts, ...cluster.witnesses].map(({ name }) => join(out, name)).join(', ')}.

@@ -1,4 +1,5 @@
-// Configures the tool on an application's host, which has only the file of `matriarch router`.
+// Configures `matriarchctl` on an application's host. Such a host has no agent's file and no access to the DCS, only the file of `matriarch
+// router`, which names the members' REST addresses.
 import { leaderMember } from '../../cluster/keys/view.ts'
 import { errorText } from '../../cluster/text/error-text.ts'
 import type { JsonObject } from '../../cluster/text/json.ts'

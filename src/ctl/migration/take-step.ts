@@ -1,3 +1,6 @@
+// One step of `matriarchctl migrate`, which replaces Patroni by Matriarch, or the reverse, one member at a time. The user exchanges the agent by
+// hand, and the pause keeps PostgreSQL running meanwhile.
+
 import { later } from '../../cluster/time.ts'
 import { type Destination, type MigratingMember, TITLES } from '../../diagnostics/migration.ts'
 import { readSnapshot } from '../dcs/reading.ts'
@@ -28,12 +31,12 @@ export async function takeStep(
   const question = `Pause ${placeText(place)} until ${TITLES[to]} runs ${member.name}?`
   if (!force && !(await confirm(terminal, question))) throw new CtlError('Nothing was changed')
   await setPause(session, true, { ...place, wait: false })
-  await pauseConfirmed(session, place)
+  await awaitPauseConfirmed(session, place)
   const commands = exchangeCommands(to).map((command) => `  ${command}\n`)
   terminal.write(
     `Now on ${hostText(member)}, with the same configuration file and as the same user:\n${commands.join('')}`,
   )
-  const after = await exchanged(session, place, member, to)
+  const after = await awaitAgentExchange(session, place, member, to)
   if (after === null) {
     const back = to === 'matriarch' ? 'patroni' : 'matriarch'
     throw new CtlError(
@@ -50,7 +53,7 @@ export async function takeStep(
  * agent is being replaced.
  * @throws {CtlError} unless every member confirms the pause within `ttl`
  */
-async function pauseConfirmed(session: Session, place: Place): Promise<void> {
+async function awaitPauseConfirmed(session: Session, place: Place): Promise<void> {
   const { clock, signal, program } = session
   const since = clock.now()
   for (;;) {
@@ -69,7 +72,7 @@ async function pauseConfirmed(session: Session, place: Place): Promise<void> {
 }
 
 /** Waits until the user has replaced the member's agent. Returns the member as its new agent reports it, or `null` after `LIMIT_MS`. */
-async function exchanged(
+async function awaitAgentExchange(
   session: Session,
   { cluster, group }: Place,
   before: MigratingMember,
@@ -89,6 +92,7 @@ async function exchanged(
     })
     if (snapshot === null) continue
     const member = (await readMigrationStates(session, snapshot.groups[0])).find(({ name }) => name === before.name)
+    // `silence` is the reason why the member's agent does not answer, or `null` if it does.
     const isBack = member?.silence === null && member.startedAt !== null && member.isLeader === before.isLeader
     if (isBack && member.kind === to) {
       line.clear()

@@ -49,7 +49,8 @@ export interface PrepareOptions {
 export async function prepare(session: Session, scope: string, options: PrepareOptions): Promise<boolean> {
   const { terminal } = session
   const group = (await readSnapshot(session, scope, null)).groups[0]
-  const record = (await recordOf(session, scope))?.record ?? (await begin(session, scope, group, options))
+  const record =
+    (await recordOf(session, scope))?.record ?? (await checkAndRecordUpgrade(session, scope, group, options))
   if (record.isFinished)
     throw new CtlError(
       `This upgrade has ended: matriarchctl upgrade ${record.clients === 'old' ? 'abort' : 'finish'} ${scope} does the rest`,
@@ -101,7 +102,12 @@ export async function prepare(session: Session, scope: string, options: PrepareO
 }
 
 /** Records the upgrade in the DCS. From then on the agents take part. */
-async function begin(session: Session, scope: string, group: Group, options: PrepareOptions): Promise<UpgradeRecord> {
+async function checkAndRecordUpgrade(
+  session: Session,
+  scope: string,
+  group: Group,
+  options: PrepareOptions,
+): Promise<UpgradeRecord> {
   const { view } = group
   const others = view.members.filter(({ data }) => agentKind(data) !== 'matriarch').map(({ name }) => name)
   if (others.length > 0)
@@ -140,16 +146,16 @@ async function begin(session: Session, scope: string, group: Group, options: Pre
   return record
 }
 
-/** Subscribes in both directions at once, so that the way back exists before the first client writes on the new version. */
+/** Subscribes in both directions at once, so that a rollback is possible before the first client writes on the new version. */
 async function subscribeBothWays(
   session: Session,
   record: UpgradeRecord,
   old: ClusterSide,
   next: ClusterSide,
 ): Promise<void> {
-  const position = await notedPosition(next.server)
-  if (position === null) throw new CtlError(`${next.scope} was not made by matriarchctl upgrade copy`)
-  const moved = await movedSlots(old.server, record.slots, position)
+  const copiedLsn = await notedPosition(next.server)
+  if (copiedLsn === null) throw new CtlError(`${next.scope} was not made by matriarchctl upgrade copy`)
+  const moved = await movedSlots(old.server, record.slots, copiedLsn)
   const isFresh = (await unsubscribed(next.server, record.slots)).length > 0
   if (isFresh && moved.length > 0)
     throw new CtlError(

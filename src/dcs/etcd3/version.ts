@@ -1,7 +1,7 @@
 import { isObject, parseJson } from '../../cluster/text/json.ts'
 import { isBelow } from '../../cluster/text/version-limit.ts'
 
-/** What the version of an etcd cluster means for the adapter (spec dcs.md 3.2). */
+/** What the version of an etcd cluster means for the adapter. */
 export interface Dialect {
   readonly apiPrefix: '/v3' | '/v3beta' | '/v3alpha'
   readonly watches: boolean

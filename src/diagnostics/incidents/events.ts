@@ -72,7 +72,7 @@ function eventsOf({ member, records }: MemberJournal): JournalEvent[] {
     const [cycle, previous] = [record.number, records[i - 1]]
     const steps = record.entries.map(({ at, kind, what, detail: given }) => {
       const recorded = isObject(given) ? given : {}
-      const detail = what === 'leader' ? withLastLoser(recorded, record) : recorded
+      const detail = what === 'leader' ? withRecordedLastLeader(recorded, record) : recorded
       // A step that the agent discovered later has its real time in `detail.at`, and is sorted by that time.
       return { at: numberOf(detail['at']) ?? at, member, cycle, previous, kind, what, detail } as JournalEvent
     })
@@ -94,12 +94,12 @@ function eventsOf({ member, records }: MemberJournal): JournalEvent[] {
  * Corrects who lost the leader key. A member that has missed reads of the DCS may have missed leaders too, so the last leader that the DCS records
  * replaces the last leader that this member saw.
  */
-function withLastLoser(sighting: JsonObject, { entries }: CycleRecord): JsonObject {
+function withRecordedLastLeader(leaderChange: JsonObject, { entries }: CycleRecord): JsonObject {
   const note = entries.find(({ what }) => what === 'last leader')?.detail
   const last = isObject(note) && note['hasKey'] === false ? textOf(note['member']) : null
-  return last === null || sighting['to'] !== null || sighting['from'] === last
-    ? sighting
-    : { from: last, to: null, ttlMs: sighting['ttlMs'] ?? null }
+  return last === null || leaderChange['to'] !== null || leaderChange['from'] === last
+    ? leaderChange
+    : { from: last, to: null, ttlMs: leaderChange['ttlMs'] ?? null }
 }
 
 export function textOf(value: Json | undefined): string | null {

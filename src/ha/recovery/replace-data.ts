@@ -148,9 +148,9 @@ export async function reinitializeFrom(
 }
 
 /** Journals which WAL is about to be discarded, and by which step. */
-export function noteLoss(c: Pick<Ha, 'memory' | 'journal'>, permittedBy: string): void {
+export function noteLoss(c: Pick<Ha, 'memory' | 'journal'>, by: string): void {
   const loss = c.memory.divergence.finding?.loss
-  if (loss) did(c, 'throw away WAL', { ...loss, by: permittedBy })
+  if (loss) did(c, 'throw away WAL', { ...loss, by })
 }
 
 /**
@@ -161,7 +161,7 @@ export function noteLoss(c: Pick<Ha, 'memory' | 'journal'>, permittedBy: string)
 export async function saveDivergedWal(
   ha: Pick<Ha, 'memory' | 'recovery' | 'journal' | 'log'>,
   leader: Upstream,
-  permittedBy: string,
+  by: string,
   signal: AbortSignal,
   isUnreplayed = false,
 ): Promise<void> {
@@ -169,7 +169,7 @@ export async function saveDivergedWal(
   const found = finding?.name === upstreamName(leader) ? finding : null
   const known = { knownFork: found?.fork ?? null, numberUsedTwice: found?.numberUsedTwice ?? false }
   const report = await ha.recovery.saveDivergedWal(
-    { leader, by: permittedBy, ...known, ...(isUnreplayed && { isUnreplayed }) },
+    { leader, by, ...known, ...(isUnreplayed && { isUnreplayed }) },
     signal,
   )
   if (!report) return

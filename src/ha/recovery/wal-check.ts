@@ -23,7 +23,8 @@ export type WalCheckScope = DoubtScope &
 const MEASURE_LIMIT_MS = 60_000
 
 /**
- * Measures the WAL of the stopped server and compares it with what is known of it elsewhere. It runs as part of a long action.
+ * Measures the WAL of the stopped server and compares it with what the DCS and the other members know of it. If WAL may be missing, it writes the
+ * incomplete-WAL marker (`setDoubt`), which keeps this member from voting and leading. It runs as part of a long action.
  * @returns whether the server may recover as a primary, and its WAL if that could be measured
  */
 export async function checkWalBeforeStart(
@@ -54,8 +55,10 @@ export async function checkWalBeforeStart(
   const answers = await askMembers({ ...c, signal }, addresses)
   const crashed = wal.damage !== null && hasCrashed(await c.dataDirectory.controlData(signal))
   const { objection, doubt } = checkWal({ view, settings, name, wal, start, hasCrashed: crashed, answers })
-  const before = memory.wal.doubt?.kind
-  if (before !== 'unreadable primary' && (doubt !== null || before === 'unreadable')) await setDoubt(c, doubt)
+  const markerKind = memory.wal.doubt?.kind
+  // A marker for a crashed primary's unreadable WAL always stays, because its tables may hold changes from beyond the damage. One for other
+  // unreadable WAL is cleared if the WAL can be read now.
+  if (markerKind !== 'unreadable primary' && (doubt !== null || markerKind === 'unreadable')) await setDoubt(c, doubt)
   if (objection === null || start === 'standby') return { mayRecover: true, wal }
   log.warning(`PostgreSQL recovers as a standby, because ${objection}`)
   await saveBacklogIfReplaced(c, signal)

@@ -1,3 +1,5 @@
+// Carries out the restart that an operator has scheduled for this member, once its time has come and its conditions are met.
+
 import { observation } from '../local-server.ts'
 import type { Memory } from '../memory.ts'
 import { type CycleResult, result } from '../messages.ts'
@@ -20,12 +22,12 @@ export async function scheduledRestart(
   // The operator may have withdrawn the scheduled restart while the server was queried.
   const plan: ScheduledRestart | null = c.memory.scheduledRestart
   if (!plan) return null
-  const isFulfilled = Boolean(startedAt && plan.postmasterStartTime && startedAt !== plan.postmasterStartTime)
+  const hasRestartedSince = Boolean(startedAt && plan.postmasterStartTime && startedAt !== plan.postmasterStartTime)
   const verdict = scheduleOrder(c, {
     what: 'restart',
     at: plan.at,
     unmet: restartObjections(c, plan).unmet,
-    isFulfilled,
+    isFulfilled: hasRestartedSince,
   })
   if (verdict.kind === 'wait' || verdict.kind === 'hold') return null
   planRestart(c.memory, null)

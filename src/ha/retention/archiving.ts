@@ -15,7 +15,7 @@ import type { Ha } from '../world.ts'
  * How long a segment may wait for the archiver before that is reported. Backup tools retry an unreachable bucket for minutes before
  * PostgreSQL sees a failure. Larger segments get more time.
  */
-function patienceMs({ segmentBytes }: ArchiverFacts): number {
+function archiveDelayLimitMs({ segmentBytes }: ArchiverFacts): number {
   return 30_000 * Math.min(10, Math.max(1, segmentBytes / 2 ** 24))
 }
 
@@ -26,8 +26,8 @@ export function reportArchiving(
 ): ArchiveMemory | null {
   const { log, problems } = ha
   const archive = seen.archiver?.isOn ? archiveMemory(ha, seen, seen.archiver) : null
-  const refused = archive?.now.file
-  const error = (refused && ha.probes.archiveError?.(refused)) || null
+  const failedFile = archive?.now.file
+  const error = (failedFile && ha.probes.archiveError?.(failedFile)) || null
   const text = archivingProblem(archive?.now ?? null, error)
   const isCauseInLog = error === null && archive?.now.state === 'failing'
   if (problems.report('archive_fails', text !== null && isCauseInLog ? { text, reasons: ['cause_in_log'] } : text))
@@ -35,7 +35,10 @@ export function reportArchiving(
   return archive
 }
 
-/** The archiver stands still if it has archived nothing for some time, although a WAL segment was completed. */
+/**
+ * Updates what the agent remembers of the archiver. The archiver stands still if it has archived nothing for some time, although a WAL segment was
+ * completed.
+ */
 function archiveMemory(
   { memory, clock }: Pick<Ha, 'memory' | 'clock'>,
   seen: Observation,
@@ -48,7 +51,11 @@ function archiveMemory(
   const isKeepingUp = !before || before.count !== facts.archivedCount || isInSegmentOf(before.position)
   const waitsSince = isKeepingUp ? null : (before.waitsSince ?? clock.now())
   const stillMs = waitsSince === null ? 0 : elapsedMs(waitsSince, clock.now())
-  const state = isArchiverFailing(facts) ? 'failing' : stillMs >= patienceMs(facts) ? 'standing still' : 'working'
+  const state = isArchiverFailing(facts)
+    ? 'failing'
+    : stillMs >= archiveDelayLimitMs(facts)
+      ? 'standing still'
+      : 'working'
   const beganMs = state === 'failing' ? (facts.lastFailed?.atMs ?? 0) : clock.wallMs() - stillMs
   const sinceMs = before?.now.state === state ? before.now.sinceMs : beganMs
   const now: Archiving = { ...archivingOf(facts, position, seen.inRecovery ? null : seen.timeline), state, sinceMs }

@@ -1,6 +1,6 @@
 /**
- * Work that follows the duty of a cycle. No election depends on it, and a cycle without the DCS leaves it out.
- * A server that the DBA restores gets none of it.
+ * The chores that follow the duty of each cycle, such as scheduled restarts and the upkeep of slots. No election depends on them, and a cycle
+ * without the DCS leaves them out. A server that the DBA restores, or that fast failover has suspended, gets none of them.
  */
 import { isStarting } from '../../cluster/instance.ts'
 import { describeCluster, isDescribed } from '../bootstrap/cluster-keys.ts'
@@ -35,12 +35,12 @@ function isOutsideElection(_c: unknown, { server, lock }: Facts): boolean {
 }
 
 /** Whether the server is up, and no long action may be about to stop it. A promotion is the only long action that never stops the server. */
-function isOpen({ actions, postgres }: Pick<Cycle, 'actions' | 'postgres'>): boolean {
+function staysUp({ actions, postgres }: Pick<Cycle, 'actions' | 'postgres'>): boolean {
   return (actions.running?.kind ?? 'promote') === 'promote' && !isStarting(postgres.state) && postgres.isAlive()
 }
 
 function isFollowing(c: Pick<Cycle, 'actions' | 'postgres'>, facts: Facts): boolean {
-  return facts.server === 'running' && !facts.isPaused && (facts.isStandbyCluster || !leads(facts)) && isOpen(c)
+  return facts.server === 'running' && !facts.isPaused && (facts.isStandbyCluster || !leads(facts)) && staysUp(c)
 }
 
 /** From PostgreSQL 14 on, a standby pauses its replay when a parameter was raised on the primary. */
@@ -50,7 +50,7 @@ async function resumeReplay(c: ServerScope): Promise<null> {
 }
 
 /** Writes the cluster's missing keys. The DCS is read again first, because a DBA may have written the `config` key while the cycle's duty ran. */
-async function describeAgain(c: StoreReader & Pick<Cycle, 'view' | 'signal'>): Promise<null> {
+async function writeMissingKeys(c: StoreReader & Pick<Cycle, 'view' | 'signal'>): Promise<null> {
   if ((await reloadView(c)) && (await describeCluster(c, 'missing')) === 'done') await reloadView(c)
   return null
 }
@@ -63,10 +63,10 @@ const CHORES: readonly Chore[] = [
       return null
     },
   },
-  { needs: (c) => isLeader(c) && !isDescribed(c.view), does: describeAgain },
+  { needs: (c) => isLeader(c) && !isDescribed(c.view), does: writeMissingKeys },
   // For a server that the agent found running, no `on_start` callback has told the DBA's scripts its role yet.
   {
-    needs: (c) => isOpen(c) && !c.callbacks.attempted,
+    needs: (c) => staysUp(c) && !c.callbacks.attempted,
     does: async (c) => {
       c.callbacks.fire('on_start', c.postgres.role)
       return null
@@ -81,7 +81,7 @@ const CHORES: readonly Chore[] = [
     does: (c) => restartOutdatedStandby(c, result('restart-initiated')),
   },
   { needs: () => true, does: rebuildIfWalIsGone },
-  { needs: isOpen, does: async (c) => copyMissingSlots(c, await syncSlots(c)) },
+  { needs: staysUp, does: async (c) => copyMissingSlots(c, await syncSlots(c)) },
 ]
 
 export async function upkeep(c: Cycle, facts: Facts): Promise<CycleResult | null> {

@@ -1,3 +1,6 @@
+// The operator's side of backups. It creates Backup objects from ScheduledBackups, has the leader's agent make each backup, and copies the agent's
+// backup report into the objects' status.
+
 import { createHash } from 'node:crypto'
 import { isObject, type Json, type JsonObject } from '../../cluster/text/json.ts'
 import { type ApiOutcome, referenceOf } from '../api.ts'
@@ -22,6 +25,7 @@ export interface ClusterBackups {
 
 /** Describes the repository and the major version of the leader's backups. */
 interface Repository {
+  /** The environment variables that locate the repository, with their credentials. A completed Backup keeps them in a Secret. */
   readonly place: Variables
   readonly version: string
   /** This digest of the repository's ID and address is the same for all backups that one report lists. */
@@ -29,13 +33,14 @@ interface Repository {
 }
 
 const NO_CLUSTER = 'spec.cluster.name names no cluster in this namespace'
-const SOON_MS = 2000
-const UNSETTLED_MS = 15_000
+const RUNNING_POLL_MS = 2000
+/** The interval while there is no leader or no report, a backup runs, or the repository has none yet. */
+const UNSETTLED_POLL_MS = 15_000
 /**
  * The backup report is polled this often while the recovery window ends before the present. No member key changes when the window reaches the
  * present again, so no watch would tell the operator.
  */
-const CLOSED_MS = 30_000
+const WINDOW_GAP_POLL_MS = 30_000
 /** The leader's backup report is polled this often, because the agents also make backups on their own schedule. */
 const REPORT_EVERY_MS = 300_000
 
@@ -65,38 +70,38 @@ export async function lookAtBackups(
     ? await askForReport(scope, cluster, leader)
     : { kind: 'unknown', reason: NO_CLUSTER }
   if (cluster) await writeStatus(scope, cluster, { backup: backupSummary(report) })
-  if (backups.length > 0) await advance(scope, backups, { leader, report }, nowMs)
-  if (backups.some(isOpen)) waitsMs.push(leader ? SOON_MS : UNSETTLED_MS)
+  if (backups.length > 0) await advanceOneBackup(scope, backups, { leader, report }, nowMs)
+  if (backups.some(isOpen)) waitsMs.push(leader ? RUNNING_POLL_MS : UNSETTLED_POLL_MS)
   if (leader && report.kind !== 'refused') waitsMs.push(nextReportMs(report))
   return waitsMs.length === 0 ? null : Math.min(...waitsMs)
 }
 
 function nextReportMs(report: ReportOutcome): number {
-  if (report.kind !== 'report' || report.isBusy || report.backups.length === 0) return UNSETTLED_MS
+  if (report.kind !== 'report' || report.isBusy || report.backups.length === 0) return UNSETTLED_POLL_MS
   return report.window?.intervals.at(-1)?.isOpen === false || report.window?.intervals.length === 0
-    ? CLOSED_MS
+    ? WINDOW_GAP_POLL_MS
     : REPORT_EVERY_MS
 }
 
 /** Advances only one of the Backups that have neither completed nor failed, because the leader makes one backup at a time. */
-async function advance(
+async function advanceOneBackup(
   scope: Scope,
   backups: readonly JsonObject[],
   { leader, report }: { readonly leader: Leader | null; readonly report: ReportOutcome },
   nowMs: number,
 ): Promise<void> {
   const repository = leader && report.kind === 'report' ? await readRepository(scope, leader, report) : null
-  const first = backups.find((one) => phaseOf(one) === 'Running') ?? backups.find(isOpen)
-  const name = textAt(first, 'metadata', 'name')
+  const active = backups.find((one) => phaseOf(one) === 'Running') ?? backups.find(isOpen)
+  const name = textAt(active, 'metadata', 'name')
   for (const other of backups) {
-    if (other !== first && isOpen(other))
+    if (other !== active && isOpen(other))
       await writeStatus(scope, other, { phase: phaseOf(other), reason: 'waits for an earlier Backup' })
     if (repository && report.kind === 'report' && hasExpired(other, report, repository.series))
       await writeStatus(scope, other, { phase: 'Expired', reason: 'the repository keeps only newer backups' })
   }
   // The Backup is read again, because the watch may not have delivered the operator's last write yet.
-  const backup = first && (await readObject(scope, BACKUP, name))
-  if (!backup || !isOpen(backup) || textAt(backup, 'metadata', 'uid') !== textAt(first, 'metadata', 'uid')) return
+  const backup = active && (await readObject(scope, BACKUP, name))
+  if (!backup || !isOpen(backup) || textAt(backup, 'metadata', 'uid') !== textAt(active, 'metadata', 'uid')) return
   const step = nextBackupStep(backup, report, nowMs)
   if (step.kind === 'complete' && repository) {
     const { place, ...facts } = repository
@@ -120,13 +125,13 @@ async function readRepository(scope: Scope, { pod }: Leader, { series: { id, ver
 
 /** @param changes a `null` removes a key */
 async function writeStatus({ api, budget }: Scope, object: JsonObject, changes: JsonObject): Promise<void> {
-  if (!isInForce(changes, object['status'] ?? {}))
+  if (!isAlreadyApplied(changes, object['status'] ?? {}))
     expectDone(await api.merge(referenceOf(object), { status: changes }, budget, 'status'))
 }
 
-function isInForce(change: Json, value: Json | undefined): boolean {
+function isAlreadyApplied(change: Json, value: Json | undefined): boolean {
   return isObject(change)
-    ? Object.entries(change).every(([key, part]) => isInForce(part, valueAt(value, key)))
+    ? Object.entries(change).every(([key, part]) => isAlreadyApplied(part, valueAt(value, key)))
     : change === (value ?? null)
 }
 

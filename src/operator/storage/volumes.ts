@@ -33,7 +33,7 @@ export interface Volumes {
   /** Describes each volume that is smaller than its claim requests. It is `null` if the claims cannot be read. */
   readonly unexpanded: readonly string[] | null
   readonly failures: readonly string[]
-  /** When to look again, or `null` if no volume grows automatically or is being expanded. */
+  /** The time until the next check, or `null` if no volume grows automatically or is being expanded. */
   readonly againMs: number | null
 }
 
@@ -53,7 +53,7 @@ interface Resized {
 
 const WARNING_MAX = 1000
 /** An expansion is polled, because the operator does not watch claims. */
-const EXPANSION_LOOK_MS = 15_000
+const EXPANSION_POLL_MS = 15_000
 
 /** Volumes grow while PostgreSQL runs, by the manifest or as they fill up; they never shrink. */
 export async function growVolumes(
@@ -91,15 +91,15 @@ export async function growVolumes(
   const walVolumeSize = hasWal ? (byKind.get('wal')?.size ?? report.status['walVolumeSize'] ?? null) : null
   await report.tell(() => ({ volumeWarning: warning || null, walVolumeSize }))
   const unexpanded = all.flatMap((group) => group.claims).flatMap((claim) => unfinishedExpansion(claim) ?? [])
-  const looksMs = [
+  const recheckMs = [
     ...(isAutomatic ? [nextLookMs(all.flatMap(({ disks }) => disks))] : []),
-    ...(unexpanded.length > 0 ? [EXPANSION_LOOK_MS] : []),
+    ...(unexpanded.length > 0 ? [EXPANSION_POLL_MS] : []),
   ]
   return {
     size: byKind.get('data')?.size ?? null,
     unexpanded,
     failures: all.flatMap(({ failure }) => failure ?? []),
-    againMs: looksMs.length === 0 ? null : Math.min(...looksMs),
+    againMs: recheckMs.length === 0 ? null : Math.min(...recheckMs),
   }
 }
 
@@ -119,8 +119,8 @@ export async function growAsNeeded(
   const spec = { volume: readClaimSpec(reader.part('volume')), walVolume: readWalVolume(reader) }
   const automatic = volumesOf(spec).filter(([, { maxSize }]) => maxSize !== null)
   if (reader.problems.length > 0 || automatic.length === 0) return false
-  const asTheyAre = automatic.map(([kind, volume]) => [kind, { ...volume, size: '0' }] as const)
-  await growVolumes(scope, asTheyAre, { pods, agents, contents: async () => '' }, report)
+  const withoutManifestSize = automatic.map(([kind, volume]) => [kind, { ...volume, size: '0' }] as const)
+  await growVolumes(scope, withoutManifestSize, { pods, agents, contents: async () => '' }, report)
   return true
 }
 
@@ -134,7 +134,7 @@ async function memberReports({ budget }: Scope, { agents }: Members): Promise<re
 }
 
 /** Holds all data volumes, or all WAL volumes. */
-interface Group {
+interface VolumeGroup {
   readonly kind: VolumeKind
   readonly volume: ClaimSpec
   readonly claims: readonly Claim[]
@@ -142,7 +142,8 @@ interface Group {
   readonly disks: ReadonlyMap<string, Disk>
 }
 
-async function resize(scope: Scope, group: Group, members: Members, report: Report): Promise<Resized> {
+/** Brings all claims of one kind to the size that `judgeGrowth` chooses, and creates an Event if free space was the cause. */
+async function resize(scope: Scope, group: VolumeGroup, members: Members, report: Report): Promise<Resized> {
   const { api, settings, budget } = scope
   const { kind, volume } = group
   const field = `spec.${VOLUMES[kind].field}`
@@ -153,23 +154,25 @@ async function resize(scope: Scope, group: Group, members: Members, report: Repo
     return { size: largest(claims.map(({ requested }) => requested)), claims, failure, warnings: [], disks: [] }
   }
   const { size, cause, warnings } = judgeGrowth(volume, group.claims, group.disks)
-  const isGrown = amountOf(size) > amountOf(volume.size)
-  const change = async (claim: Claim): Promise<{ readonly requested: string; readonly failure: string | null }> => {
+  const exceedsManifest = amountOf(size) > amountOf(volume.size)
+  const resizeClaim = async (
+    claim: Claim,
+  ): Promise<{ readonly requested: string; readonly failure: string | null }> => {
     const { name, requested, capacity, error } = claim
-    const about = `${isGrown ? `${field} is to grow to` : `${field}.size is`} ${size}, but volume ${name} has ${requested}`
+    const about = `${exceedsManifest ? `${field} is to grow to` : `${field}.size is`} ${size}, but volume ${name} has ${requested}`
     if (error !== '' && amountOf(requested) >= amountOf(size))
       return { requested, failure: `volume ${name} is not expanded to ${requested}: ${error}` }
-    if (amountOf(requested) > amountOf(size) && !isGrown && !claim.isGrown && volume.maxSize === null)
+    if (amountOf(requested) > amountOf(size) && !exceedsManifest && !claim.isGrown && volume.maxSize === null)
       return { requested, failure: `${about} and cannot shrink` }
     // Only a claim that has a volume can be changed.
     if (amountOf(requested) >= amountOf(size) || capacity === null) return { requested, failure: null }
-    const metadata = isGrown ? { annotations: { [GROWN_FROM]: requested } } : {}
+    const metadata = exceedsManifest ? { annotations: { [GROWN_FROM]: requested } } : {}
     const changes = { metadata, spec: { resources: { requests: { storage: size } } } }
     const outcome = await api.merge(claimReference(scope, name), changes, budget)
     if (!('reason' in outcome)) return { requested: size, failure: null }
     return { requested, failure: `${about}: ${outcome.reason}` }
   }
-  const changed = await Promise.all(claims.map(change))
+  const changed = await Promise.all(claims.map(resizeClaim))
   const hasGrown = changed.some(({ requested }) => requested === size)
   if (cause && hasGrown) {
     const message = growthText(cause, size, kind === 'data' ? await members.contents() : '')
@@ -188,7 +191,7 @@ async function resize(scope: Scope, group: Group, members: Members, report: Repo
  * Finds out as soon as `maxSize` is set that the storage class cannot expand the volume, so that the status says so before it is full. The dry run
  * needs no permission to read storage classes.
  */
-function whyNoGrowth(scope: Scope, { kind, volume: { maxSize }, claims }: Group): Promise<string | null> {
+function whyNoGrowth(scope: Scope, { kind, volume: { maxSize }, claims }: VolumeGroup): Promise<string | null> {
   const { api, recent, manifest, budget } = scope
   if (maxSize === null) return Promise.resolve(null)
   const small = claims.filter(({ requested, capacity }) => capacity !== null && amountOf(requested) < amountOf(maxSize))
@@ -209,6 +212,7 @@ const DATABASES = `SELECT datname AS name, bytes::text, (sum(bytes) OVER ())::te
 const DATABASES_MS = 5000
 
 /**
+ * Describes the size of the databases, for the Event that reports a growing volume.
  * @param passwords by user name
  * @returns an empty string if the leader does not answer
  */

@@ -222,14 +222,14 @@ async function resolveOutcome(move: Move, begun: UpgradeRecord): Promise<'moved'
   while (clock.now() < deadline) {
     const found = await withDcsBudget(move, (budget) => readRecord(tree, budget))
     if (found.kind === 'done' && found.value) {
-      const begunStored = found.value
-      const { record } = begunStored
+      const current = found.value
+      const { record } = current
       if (record.step < begun.step) return 'called off'
       if (!record.isMoving) return record.clients === begun.clients ? 'called off' : 'moved'
       // Only one write can succeed: either this one, which calls the cutover or rollback off, or an earlier one that completes it and whose
       // answer was lost.
       if (
-        (await withDcsBudget(move, (budget) => writeRecord(tree, begunStored, moveCalledOff(record), budget))).kind ===
+        (await withDcsBudget(move, (budget) => writeRecord(tree, current, moveCalledOff(record), budget))).kind ===
         'done'
       )
         return 'called off'

@@ -10,7 +10,10 @@ import { NO_LOSS, synchronousLossText } from '../forecast/commit-safety.ts'
 import { suspensionAdvice } from '../forecast/fast-failover.ts'
 import type { MemberReport } from '../reading/report.ts'
 
-/* Turns the stalls that a member reports into problems of `status`. In a stall PostgreSQL runs but makes no progress, as on a hung disk. */
+/**
+ * Turns the stalls that a member reports into problems of `status`, each with its remedies (`ways`). In a stall PostgreSQL runs but makes no
+ * progress, as on a hung disk.
+ */
 
 const ADVICE: Readonly<Record<StallCause, string>> = {
   disk_stalled: 'Check its storage and the kernel log (dmesg), and whether a snapshot has frozen the file system.',
@@ -50,7 +53,7 @@ function adviceFor(stall: Stall, facts: ClusterFacts): string {
  * The remedy for logins that wait for a lock, if the stall's `detail` names the session that wants that lock exclusively. It uses a signal,
  * because the DBA cannot log in to run SQL.
  */
-function releaseWay({ detail }: Stall, { isOnKubernetes }: ClusterFacts, member: string): FoundWay | null {
+function endBlockerRemedy({ detail }: Stall, { isOnKubernetes }: ClusterFacts, member: string): FoundWay | null {
   const [, pid, state] = /^session (\d+) \((active|idle in transaction)/.exec(detail) ?? []
   if (pid === undefined) return null
   const [text, kill] =
@@ -102,9 +105,10 @@ export function stallProblems(member: HeardMember, facts: ClusterFacts): readonl
       text,
       ways: [way('repair', adviceFor(stall, facts))],
     } as const
-    const release = cause === 'logins_wait' ? releaseWay(stall, facts, member.name) : null
+    const release = cause === 'logins_wait' ? endBlockerRemedy(stall, facts, member.name) : null
     // A script must not end a user's session, so the field `command` stays empty.
     if (release) return { ...found, ways: [release], command: null }
+    // A manual failover is offered only for the stall that keeps the primary from writing, and only to a candidate without stalls.
     if (!progress.failover || candidate === undefined || stall !== writeStall(progress)) return found
     const command = commandLine`matriarchctl failover ${facts.scope} --candidate ${candidate}`
     const loses = failoverLoss(facts, member, candidate)

@@ -11,10 +11,10 @@ import type { Cycle } from '../../world.ts'
 import { primaryAmong } from './facts.ts'
 
 const NO_WAITS = { since: null, gaveWayAt: null, startSeenAt: null, aheadSeenAt: null, outdatedSeenAt: null } as const
-const NOBODY_LEADS = { ...NO_WAITS, suspect: null, catchUpFrom: null } as const
+const NO_ELECTION = { ...NO_WAITS, suspect: null, catchUpFrom: null } as const
 
 export const NO_FREE_LOCK: FreeLock = {
-  ...NOBODY_LEADS,
+  ...NO_ELECTION,
   returnedAt: LONG_AGO,
   request: null,
   win: null,
@@ -26,45 +26,47 @@ export const NO_FREE_LOCK: FreeLock = {
   fenceFailedAt: null,
 }
 
-type Known = Pick<Memory, 'freeLock'>
+type FreeLockMemory = Pick<Memory, 'freeLock'>
 
-function change(memory: Known, changes: Partial<FreeLock>): void {
+function change(memory: FreeLockMemory, changes: Partial<FreeLock>): void {
   memory.freeLock = { ...memory.freeLock, ...changes }
 }
 
 /** Call this when a member has the lock, because what was recorded during the election is then outdated. */
-export function forgetFreeLock(memory: Known): void {
-  change(memory, NOBODY_LEADS)
+export function forgetFreeLock(memory: FreeLockMemory): void {
+  change(memory, NO_ELECTION)
 }
 
 /** Restarts the waits of an election after a long gap in the reads of the DCS, in which another member may have won and lost the lock unseen. */
-export function restartRaceWaits(memory: Known, returnedAt: Instant): void {
+export function restartRaceWaits(memory: FreeLockMemory, returnedAt: Instant): void {
   change(memory, { ...NO_WAITS, returnedAt })
 }
 
 /** @returns since when the lock has been free */
-export function noteFreeLock(memory: Known, now: Instant): Instant {
+export function noteFreeLock(memory: FreeLockMemory, now: Instant): Instant {
   const since = memory.freeLock.since ?? now
   change(memory, { since })
   return since
 }
 
-export function noteSuspect(memory: Known, suspect: Suspect | null): void {
+/** Records the server that may still take writes although no member has the lock. */
+export function noteSuspect(memory: FreeLockMemory, suspect: Suspect | null): void {
   change(memory, { suspect })
 }
 
 /** Restarts the wait for a silent old primary when a pause ends, because its silence may have been the DBA's maintenance. */
-export function restartSuspectWait(memory: Known, now: Instant): void {
+export function restartSuspectWait(memory: FreeLockMemory, now: Instant): void {
   const { suspect } = memory.freeLock
   if (suspect) change(memory, { suspect: { ...suspect, heardAt: now } })
 }
 
-export function noteCatchUp(memory: Known, catchUpFrom: string | null): void {
+/** Records the standby with more WAL from which this member streams before it competes for the lock. */
+export function noteCatchUp(memory: FreeLockMemory, catchUpFrom: string | null): void {
   change(memory, { catchUpFrom })
 }
 
 /** The candidate of a new request gets the whole time to take the lock. */
-export function noteRequest(memory: Known, request: FreeLock['request']): void {
+export function noteRequest(memory: FreeLockMemory, request: FreeLock['request']): void {
   if (request !== memory.freeLock.request) change(memory, { request, gaveWayAt: null })
 }
 
@@ -72,36 +74,37 @@ export function noteRequest(memory: Known, request: FreeLock['request']): void {
  * Records when this member began to leave the lock to a better one. That time starts again after a wait for the old primary, which has held up the
  * better member too.
  */
-export function noteGivingWay(memory: Known, wait: Wait | null, now: Instant): void {
+export function noteGivingWay(memory: FreeLockMemory, wait: Wait | null, now: Instant): void {
   if (wait?.name === 'better member') change(memory, { gaveWayAt: memory.freeLock.gaveWayAt ?? now })
   if (wait?.name === 'living primary' || wait?.name === 'old lease') change(memory, { gaveWayAt: null })
 }
 
-export function noteWin(memory: Known, win: Win, raced: readonly PeerAddress[]): void {
+/** Records how this member has won the lock: by a request that skips the comparison of WAL (`order`), or by the usual rules (`votes`). */
+export function noteWin(memory: FreeLockMemory, win: Win, raced: readonly PeerAddress[]): void {
   change(memory, { win, raced, isOldPrimaryEnded: false, promisesAskedAt: null })
 }
 
-export function noteOldPrimaryEnded(memory: Known): void {
+export function noteOldPrimaryEnded(memory: FreeLockMemory): void {
   change(memory, { isOldPrimaryEnded: true })
 }
 
 /** Begins the winner's wait for the voters to stop streaming from the old primary. @returns when the wait began */
-export function beginPromiseWait(memory: Known, now: Instant): Instant {
+export function beginPromiseWait(memory: FreeLockMemory, now: Instant): Instant {
   const promisesAskedAt = memory.freeLock.promisesAskedAt ?? now
   change(memory, { promisesAskedAt })
   return promisesAskedAt
 }
 
-export function endPromiseWait(memory: Known): void {
+export function endPromiseWait(memory: FreeLockMemory): void {
   change(memory, { promisesAskedAt: null })
 }
 
 /**
- * Each wait of an election counts from when its cause was first seen, so that polling cannot extend it.
- * A DCS that was found outdated stays so for this election, even if the member that showed it no longer answers.
+ * Records what the other members' answers show in this cycle of an election. Each wait counts from when its cause was first seen, so that polling
+ * cannot extend it. A DCS that was found outdated stays so for this election, even if the member that showed it no longer answers.
  */
 export function noteRace(
-  memory: Known,
+  memory: FreeLockMemory,
   answers: readonly PeerStatus[],
   found: { readonly isStandbyAhead: boolean; readonly isDcsOutdated: boolean },
   now: Instant,
@@ -119,11 +122,12 @@ export function noteRace(
   return seen
 }
 
-export function noteGivenBack(memory: Known, failed: 'promotion' | 'fence', now: Instant): void {
+/** Records that this member has released the lock because its promotion or its fence has failed. */
+export function noteGivenBack(memory: FreeLockMemory, failed: 'promotion' | 'fence', now: Instant): void {
   change(memory, failed === 'promotion' ? { promotionFailedAt: now } : { fenceFailedAt: now })
 }
 
-export function forgetFailedPromotion(memory: Known): void {
+export function forgetFailedPromotion(memory: FreeLockMemory): void {
   change(memory, { promotionFailedAt: null })
 }
 

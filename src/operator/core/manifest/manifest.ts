@@ -35,7 +35,7 @@ export interface Manifest {
   readonly labels: Readonly<Record<string, string>>
   /** The object has a deletion timestamp, and waits for the operator's finalizer. */
   readonly isDeleted: boolean
-  /** The annotations that the settings demand before the cluster may be deleted, and that it still lacks. */
+  /** The conditions, such as an annotation, that must still be met before the cluster is removed. */
   readonly deletionAwaits: readonly string[]
   /** Deletion protection applies, or the settings demand annotations before the cluster may be deleted. */
   readonly isGuarded: boolean

@@ -27,10 +27,10 @@ export interface ConnectionFacts {
 export function withConnections(manifest: Manifest, settings: Settings, facts: ConnectionFacts): Manifest {
   const { spec } = manifest
   const { before, pods, hadRestTls } = facts
-  const asNew = settings.enable_secure_new_clusters && !needsPlainRest(manifest)
-  const isSecure = spec.pod.secureConnections ?? (before ? hasRestTls(before) : (hadRestTls ?? asNew))
+  const newClusterDefault = settings.enable_secure_new_clusters && !needsPlainRest(manifest)
+  const isSecure = spec.pod.secureConnections ?? (before ? hasRestTls(before) : (hadRestTls ?? newClusterDefault))
   // Verification stays off for a former standby cluster, because turning it on at the promotion would replace the pods.
-  const wasStandby = textAt(firstConfiguration(before), 'bootstrap', 'dcs', 'standby_cluster', 'host') !== ''
+  const wasStandby = textAt(spiloConfigurationOf(before), 'bootstrap', 'dcs', 'standby_cluster', 'host') !== ''
   const byDefault = isSecure && whyUnverified(spec) === null && (spec.pod.secureConnections === true || !wasStandby)
   const verifiesServers = (spec.pod.verifiesServers ?? byDefault) && !changesCertificate(manifest, pods)
   return { ...manifest, spec: { ...spec, pod: { ...spec.pod, secureConnections: isSecure, verifiesServers } } }
@@ -78,7 +78,7 @@ export function changesCertificate(manifest: Manifest, pods: readonly JsonObject
   ]
   return pods.some((pod) => {
     const volume = listAt(pod, 'spec', 'volumes').find((one) => textAt(one, 'name') === 'tls')
-    const parameters = valueAt(firstConfiguration(pod), 'postgresql', 'parameters')
+    const parameters = valueAt(spiloConfigurationOf(pod), 'postgresql', 'parameters')
     return [
       textAt(volume, 'secret', 'secretName'),
       variableOf(pod, 'SSL_CERTIFICATE_FILE'),
@@ -87,7 +87,7 @@ export function changesCertificate(manifest: Manifest, pods: readonly JsonObject
   })
 }
 
-function firstConfiguration(pod: JsonObject | undefined): Json | undefined {
+function spiloConfigurationOf(pod: JsonObject | undefined): Json | undefined {
   return parseJson(variableOf(pod, 'SPILO_CONFIGURATION'))
 }
 

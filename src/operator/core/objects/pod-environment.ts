@@ -121,8 +121,11 @@ function withAgentAccess(rules: readonly string[], settings: Settings): readonly
   ]
 }
 
-/** Builds the environment of the PostgreSQL container. `spec.env` can override every variable except those that join the pods into a cluster. */
-export function podEnvironment(manifest: Manifest, settings: Settings, firstConfiguration: string): readonly Json[] {
+/**
+ * Builds the environment of the PostgreSQL container. `spec.env` can override every variable except those that join the pods into a cluster.
+ * @param spiloJson the value of `SPILO_CONFIGURATION`
+ */
+export function podEnvironment(manifest: Manifest, settings: Settings, spiloJson: string): readonly Json[] {
   const { spec } = manifest
   const from = (fieldPath: string): JsonObject => ({ valueFrom: { fieldRef: { apiVersion: 'v1', fieldPath } } })
   const password = (user: string): JsonObject => ({
@@ -151,7 +154,7 @@ export function podEnvironment(manifest: Manifest, settings: Settings, firstConf
     ['KUBERNETES_ROLE_LABEL', settings.pod_role_label],
     ['KUBERNETES_LABELS', JSON.stringify(settings.cluster_labels)],
     ['KUBERNETES_BOOTSTRAP_LABELS', '{"critical-operation":"true"}'],
-    ['SPILO_CONFIGURATION', firstConfiguration],
+    ['SPILO_CONFIGURATION', spiloJson],
     ...tlsFiles(manifest).variables,
     ...standbyVariables(spec.standby),
     ...verificationVariables(tlsFiles(manifest).verifyWith),

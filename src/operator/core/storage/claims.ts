@@ -30,7 +30,7 @@ export function readClaim(object: JsonObject, cluster: string): Claim | null {
   const name = textAt(object, 'metadata', 'name')
   const kind = name.startsWith(`${VOLUMES.wal.name}-`) ? 'wal' : 'data'
   if (ordinalOf(name, `${VOLUMES[kind].name}-${cluster}`) < 0) return null
-  const said = (types: RegExp): string =>
+  const conditionMessages = (types: RegExp): string =>
     listAt(object, 'status', 'conditions')
       .filter((one) => types.test(textAt(one, 'type')) && textAt(one, 'status') === 'True')
       .map((one) => textAt(one, 'message') || textAt(one, 'type'))
@@ -44,8 +44,8 @@ export function readClaim(object: JsonObject, cluster: string): Claim | null {
     requested,
     capacity: isBound ? textAt(object, 'status', 'capacity', 'storage') || requested : null,
     isGrown: textAt(object, 'metadata', 'annotations', GROWN_FROM) !== '',
-    error: said(/^(Controller|Node)ResizeError$/),
-    wait: said(/^FileSystemResizePending$/),
+    error: conditionMessages(/^(Controller|Node)ResizeError$/),
+    wait: conditionMessages(/^FileSystemResizePending$/),
   }
 }
 
