@@ -17,8 +17,8 @@ import type { RaftMember } from '../session.ts'
 
 /*
  * Plans `matriarchctl member add`, `remove` and `replace`: the new dynamic configuration, the Raft voters to remove, and the new host's file.
- * The `pg_hba` rules in the dynamic configuration serve as the list of hosts, because each
- * host has a replication rule for its own address. A new host gets a copy of every rule of the host on which the command runs.
+ * The `pg_hba` rules in the dynamic configuration serve as the list of hosts, because each host has a replication rule for its own address.
+ * A new host gets a copy of every rule of the host on which the command runs.
  */
 
 export interface MemberFacts {

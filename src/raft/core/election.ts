@@ -1,5 +1,6 @@
 /**
  * The leader election of the built-in Raft.
+ *
  * A member must win two ballots. The pre-vote changes no term and writes nothing, so a member that cannot win disturbs no leader. The vote
  * is binding: a member gives one in each term, and only to a candidate whose log is at least as recent as its own.
  *

@@ -56,8 +56,8 @@ interface PendingWrite {
 }
 
 /**
- * Joins one member's Raft core with its state machine (the keys and leases, `kvs`) and its waiting requests. It does no I/O: its owner writes, sends and
- * ticks for it.
+ * Joins one member's Raft core with its state machine (the keys and leases, `kvs`) and its waiting requests. It does no I/O: its owner writes, sends
+ * and ticks for it.
  */
 export class Replica {
   readonly raft: Raft
