@@ -31,7 +31,7 @@ export interface Target {
   readonly stores: readonly Etcd[]
   /** All members that the fault hits, `member` first. */
   readonly members: readonly Member[]
-  /** A standby other than `member`. */
+  /** A standby other than `member`, or the primary if no other standby runs. */
   readonly standby: Member
 }
 

@@ -91,7 +91,16 @@ export interface FinalState {
   readonly lists: ReadonlyMap<number, readonly number[]>
 }
 
-/** A fault that was carried out. */
+/** What an ordinary state, such as a tag, takes from a member that runs and votes in Raft. */
+export interface Restriction {
+  readonly member: string
+  /** `confirm`: be a synchronous standby. */
+  readonly cannot: readonly ('lead' | 'confirm')[]
+  /** The member gets its WAL through this one, and so cannot confirm commits while this one is faulty. */
+  readonly upstream?: string
+}
+
+/** A fault that was carried out, a piece of maintenance, or an ordinary state. */
 export interface FaultRecord {
   readonly number: number
   readonly kind: string
@@ -105,6 +114,7 @@ export interface FaultRecord {
   readonly isUnavoidable: boolean
   /** The whole host stood still, including its lease guard. */
   readonly isPause?: boolean
+  readonly restriction?: Restriction
 }
 
 export function isAcknowledged<W extends Write>(write: W): write is W & Acknowledged {

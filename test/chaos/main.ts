@@ -36,6 +36,7 @@ faults that hit them, and checks afterwards that nothing acknowledged is lost an
   npm run lab -- chaos --quick-start 3 --minutes 15
       --quick-start N     the cluster that matriarch init writes, with 3 or 5 members (quorum, embedded Raft, fast failover,
                           ttl 30), heavy WAL and checked reads. Its further faults: ${QUICK_START_FAULTS.filter((kind) => !FAULT_NAMES.includes(kind)).join(', ')}
+      --ordinary          each round starts from an ordinary state, such as a member off or a tag, and most have maintenance
   npm run lab -- chaos --against-patroni 34 --mode sync
       --against-patroni N the same N rounds of faults against Matriarch and Patroni; ttl is 20 or more
       --first-round N     begins with this round of the seed
@@ -69,6 +70,7 @@ async function main(): Promise<number> {
       layout: { type: 'string' },
       ttl: { type: 'string' },
       'quick-start': { type: 'string' },
+      ordinary: { type: 'boolean', default: false },
       'against-patroni': { type: 'string' },
       'first-round': { type: 'string', default: '1' },
       'demanding-site': { type: 'boolean', default: false },
@@ -96,7 +98,8 @@ async function main(): Promise<number> {
   const wanted = values.only?.split(',') ?? usual.faults
   const kinds = usual.faults.filter((name) => wanted.includes(name))
   const numbers = [values.minutes, values.kills, values.freezes, values.stress, values.faults].map(Number)
-  const fitsCluster = quickStart === null || ([3, 5].includes(quickStart) && numbers.slice(1).every((n) => n === 0))
+  const fitsCluster =
+    quickStart === null ? !values.ordinary : [3, 5].includes(quickStart) && numbers.slice(1).every((n) => n === 0)
   const fitsLayout = !values.layout || (!isComparison && numbers.slice(1, 4).every((n) => n === 0))
   const roundTripMs = Number(values['round-trip'])
   const isValid =
@@ -130,6 +133,7 @@ async function main(): Promise<number> {
       layout,
       kinds,
       quickStart,
+      isOrdinary: values.ordinary,
       keep: values.keep,
       singleFaults,
       verdict: values.verdict || singleFaults > 0,
@@ -147,7 +151,8 @@ async function attack(
   const { mode, timing } = common
   const only = run.only === undefined ? '' : ` --only ${run.only}`
   const length = common.singleFaults > 0 ? `--faults ${common.singleFaults}` : `--minutes ${run.minutes}`
-  const cluster = common.quickStart === null ? '' : `--quick-start ${common.quickStart} `
+  const cluster =
+    common.quickStart === null ? '' : `--quick-start ${common.quickStart} ${common.isOrdinary ? '--ordinary ' : ''}`
   const distance = common.roundTripMs ? ` --round-trip ${common.roundTripMs}` : ''
   const again = `npm run lab -- chaos ${cluster}${length} --seed ${run.seed} --mode ${mode} --layout ${common.layout} --ttl ${timing.ttl}${distance}${only}${common.verdict ? ' --verdict' : ''}`
   say(again)

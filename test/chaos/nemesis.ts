@@ -27,6 +27,8 @@ export class Nemesis {
   /** The hosts and disks that a running fault needs for itself; see `exclusiveHosts`. */
   readonly #occupied = new Set<string>()
   readonly #killed = new Set<string>()
+  /** The members that an ordinary state has turned off. */
+  #absent: readonly string[] = []
 
   /** @param roles the members at which faults aim: the primary, then the standbys */
   constructor(world: World, clients: Clients, say: (text: string) => void, roles = () => writerFirst(world, clients)) {
@@ -63,10 +65,44 @@ export class Nemesis {
     }
   }
 
+  /** Runs `work`, and meanwhile neither restarts the agents of these members nor aims a fault at them. */
+  async without<T>(names: readonly string[], work: () => Promise<T>): Promise<T> {
+    this.#absent = names
+    try {
+      return await work()
+    } finally {
+      this.#absent = []
+    }
+  }
+
+  /** Runs `work` on a member in this role, which counts as faulty meanwhile. @returns `false` if a fault has that host */
+  async occupying(kind: string, on: PlannedFault['on'], work: (member: Member) => Promise<void>): Promise<boolean> {
+    const member = this.#present(this.#roles())[on === 'primary' ? 0 : 1]
+    if (!member) throw new Error('a cluster without standbys')
+    const hosts = [member.name, `disk of ${member.name}`]
+    const isFree = !hosts.some((host) => this.#occupied.has(host))
+    this.#say(`  ${kind} on ${member.name}${isFree ? '' : ': passed over, a fault is going on there'}`)
+    if (!isFree) return false
+    for (const host of hosts) this.#occupied.add(host)
+    const end = this.record(kind, [member.name], this.#clients.now(), { isUnavoidable: false })
+    try {
+      await this.holding([member.name], () => work(member))
+      return true
+    } finally {
+      end()
+      for (const host of hosts) this.#occupied.delete(host)
+    }
+  }
+
   /** Records a period in which these members need not take writes; by default no other member has to either. @returns a function that ends it */
-  record(kind: string, members: readonly string[], from: number, isUnavoidable = true): () => void {
+  record(
+    kind: string,
+    members: readonly string[],
+    from: number,
+    effect: Pick<FaultRecord, 'isUnavoidable' | 'restriction'> = { isUnavoidable: true },
+  ): () => void {
     const record = { number: this.records.length + 1, kind, on: members.join(' '), members, stores: [], from }
-    return () => void this.records.push({ ...record, isUnavoidable, to: this.#clients.now() })
+    return () => void this.records.push({ ...record, ...effect, to: this.#clients.now() })
   }
 
   async #carryOut(plan: readonly PlannedFault[], signal: AbortSignal): Promise<void> {
@@ -130,16 +166,17 @@ export class Nemesis {
       violated: (violation) => void this.violations.push(violation),
       say: (text) => this.#say(`  ${text}`),
       destroyed: (destruction) => void this.destructions.push(destruction),
-      heldPromotion: (member) => this.record('held-promotion', [member], this.#clients.now(), false),
+      heldPromotion: (member) => this.record('held-promotion', [member], this.#clients.now(), { isUnavoidable: false }),
     }
   }
 
   #targetOf({ kind, on, index, strength }: PlannedFault): Target {
     const { stores } = this.#world
-    const { members } = this.#world.cluster
-    const [primary, ...replicas] = this.#roles()
+    const members = this.#present(this.#world.cluster.members)
+    const [primary, ...replicas] = this.#present(this.#roles())
     const member = (FIXED_ROLE[kind] ?? on) === 'primary' ? primary : replicas[index % replicas.length]
-    const standby = replicas[(index + 1) % replicas.length]
+    const next = replicas[(index + 1) % replicas.length]
+    const standby = next === member ? primary : next
     if (!member || !standby) throw new Error('a cluster without standbys')
     const befallen =
       FAULTS[kind].target === 'member' ? [] : stores.filter((_, i) => isChosen(i, kind, index % stores.length))
@@ -154,9 +191,13 @@ export class Nemesis {
     }
   }
 
+  #present(members: readonly Member[]): readonly Member[] {
+    return members.filter(({ name }) => !this.#absent.includes(name))
+  }
+
   async #supervise(signal: AbortSignal): Promise<void> {
     while (!signal.aborted) {
-      for (const member of this.#world.cluster.members) await this.#restartWhenEnded(member)
+      for (const member of this.#present(this.#world.cluster.members)) await this.#restartWhenEnded(member)
       await pause(SUPERVISE_EVERY_MS, signal)
     }
   }

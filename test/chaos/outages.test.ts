@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import type { FaultRecord, Write } from './history.ts'
+import type { FaultRecord, Restriction, Write } from './history.ts'
+import { outageLimitMs } from './outage-limit.ts'
 import { outagesOf, untilRejoined } from './outages.ts'
 
 /** Returns the outages of a history that has writes only at these seconds. `owed` is the part of an outage for which the cluster is blamed. */
@@ -73,4 +74,41 @@ test('when an outage in strict mode is judged, a former primary or an erased mem
   assert.equal(owed(primaryLost, fault(7, 20, { members: ['n2'] })), 10)
   const afterLossOf = (kind: string) => owed(fault(6, 7, { kind, members: ['n1'] }), fault(8, 60, { members: ['n3'] }))
   assert.deepEqual([afterLossOf('power-loss'), afterLossOf('rebuild-minority')], [52, 10])
+})
+
+/** The seconds of an outage from 1 to 30 s for which the cluster is blamed, if `lost` is away from 1 to 25 s. The primary is n1. */
+function owedIn(restriction: Restriction, lost: string, replicas: readonly string[]): number | undefined {
+  return outages([1, 30], [fault(0, 60, { restriction }), fault(1, 25, { members: [lost] })], replicas)[0]?.owed
+}
+
+test('the cluster is not blamed for an outage while no standby that may confirm commits is left', () => {
+  const nosync = { member: 'n3', cannot: ['confirm'] } as const
+  assert.deepEqual(
+    [owedIn(nosync, 'n1', ['n2']), owedIn(nosync, 'n2', ['n2']), owedIn(nosync, 'n3', ['n2'])],
+    [5, 5, 29],
+  )
+  assert.equal(
+    owedIn({ member: 'n1', cannot: ['confirm'] }, 'n2', ['n2', 'n3']),
+    29,
+    'the tag of a primary does not count',
+  )
+})
+
+test('the cluster is not blamed for an outage while only a member that may not lead has the last commits', () => {
+  const nofailover = { member: 'n3', cannot: ['lead'] } as const
+  assert.equal(owedIn(nofailover, 'n1', ['n3']), 5)
+  assert.deepEqual([owedIn(nofailover, 'n1', ['n2']), owedIn(nofailover, 'n2', ['n2'])], [29, 29])
+})
+
+test('a cascading standby has to confirm commits unless its upstream is faulty', () => {
+  const cascade = { member: 'n3', cannot: [], upstream: 'n2' }
+  assert.deepEqual([owedIn(cascade, 'n1', ['n2']), owedIn(cascade, 'n2', ['n2'])], [29, 5])
+})
+
+test('only a state that restricts a member raises the limit on an outage, by the waits that it adds', () => {
+  const settings = { mode: 'quorum', isStrict: true, ttlMs: 30_000, loopWaitMs: 4000, retryTimeoutMs: 9000 } as const
+  const limit = (...cannot: Restriction['cannot']) =>
+    outageLimitMs([{ kind: 'state', restriction: { member: 'n3', cannot } }], settings)
+  assert.equal(outageLimitMs([{ kind: 'state' }], settings), 35_000)
+  assert.deepEqual([limit('confirm'), limit('lead', 'confirm'), limit('lead')], [39_000, 39_000, 44_000])
 })

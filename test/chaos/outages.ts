@@ -64,6 +64,7 @@ function holdersAt(moment: Moment, streams: readonly Stream[]): ReadonlySet<stri
  * - At least two of the three DCS servers could do their part.
  * - A majority of the members could, and one of them holds the last acknowledged commits: it was the primary, or a replica
  *   that the primary counted on when the outage began. If only absent members hold them, waiting is right.
+ * - Where an ordinary state restricts a member, that holder may lead, and another of those members may confirm its commits.
  * - No fault was going on that no agent can act against, such as a full disk of a primary that otherwise works.
  */
 function owedMs(
@@ -95,5 +96,16 @@ function isOwed(active: readonly FaultRecord[], holders: ReadonlySet<string> | n
   const stores = new Set(active.flatMap((fault) => fault.stores))
   const members = new Set(active.flatMap((fault) => fault.members))
   if (stores.size > 1 || members.size > size / 2) return false
-  return members.size === 0 || holders === null || [...holders].some((name) => !members.has(name))
+  if (members.size === 0 || holders === null) return true
+  const restrictions = active
+    .flatMap(({ restriction }) => restriction ?? [])
+    .filter(({ member }) => !members.has(member))
+  const mayLead = (name: string): boolean =>
+    !members.has(name) && !restrictions.some(({ member, cannot }) => member === name && cannot.includes('lead'))
+  const unconfirming = restrictions.filter(
+    ({ cannot, upstream }) => cannot.includes('confirm') || (upstream !== undefined && members.has(upstream)),
+  )
+  const standbysOf = (leader: string): number =>
+    size - members.size - 1 - unconfirming.filter(({ member }) => member !== leader).length
+  return [...holders].some((name) => mayLead(name) && standbysOf(name) > 0)
 }

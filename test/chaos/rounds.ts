@@ -10,6 +10,8 @@ import { isAcknowledged, type Moment } from './history.ts'
 import { asServerUser } from './host-faults.ts'
 import { compareTables } from './integrity.ts'
 import type { Nemesis } from './nemesis.ts'
+import { playOrdinaryRound } from './ordinary/round.ts'
+import { ordinaryRounds } from './ordinary/schedule.ts'
 import { type FaultName, planRound } from './plan.ts'
 import { stateDirOf } from './quick-start.ts'
 import { COLD_TABLES } from './tables.ts'
@@ -34,14 +36,22 @@ const LOOK_EVERY_MS = 500
  */
 export async function runRounds(
   rounds: Rounds,
-  plan: { readonly rng: Rng; readonly kinds: readonly FaultName[]; readonly lengthMs: number },
+  plan: {
+    readonly rng: Rng
+    readonly kinds: readonly FaultName[]
+    readonly lengthMs: number
+    readonly isOrdinary: boolean
+  },
 ): Promise<readonly Violation[]> {
   const { world, clients, nemesis, say, signal } = rounds
   if (!(await heals(rounds, HEAL_LIMIT_MS))) return [{ rule: 'healing', text: 'the new cluster did not settle' }]
+  const nextOrdinary = ordinaryRounds(plan.rng.fork('ordinary'))
   for (let round = 1; clients.now() < plan.lengthMs && !signal.aborted; round += 1) {
     const from = clients.now()
-    await nemesis.run(planRound(plan.rng, nemesis.records.length + 1, plan.kinds), signal)
-    const failure = await nemesis.supervising(() => recover(rounds, from))
+    const faults = planRound(plan.rng, nemesis.records.length + 1, plan.kinds)
+    const failure = plan.isOrdinary
+      ? await playOrdinaryRound(rounds, nextOrdinary(faults), () => recover(rounds, from))
+      : await nemesis.run(faults, signal).then(() => nemesis.supervising(() => recover(rounds, from)))
     if (failure !== null) return [{ rule: 'healing', text: `${failure} (round from ${(from / 1000).toFixed(1)} s)` }]
     // The tables are compared after every round, because a later round may replace the damaged copy.
     const differences = signal.aborted ? [] : await compareTables(world.cluster, COLD_TABLES)

@@ -31,6 +31,8 @@ export interface RunOptions {
   readonly machine: Machine
   /** The number of members of the quick start's cluster, or `null` for three members and etcd. */
   readonly quickStart: number | null
+  /** The rounds of the quick start's cluster start from ordinary states, and have maintenance. */
+  readonly isOrdinary: boolean
   /** Whether the claims of `status` and `why` are compared with what happens. */
   readonly verdict: boolean
   /**
@@ -119,7 +121,7 @@ async function attack(world: World, options: RunOptions): Promise<Omit<RunResult
         await nemesis.run([fault], signal)
       }
     } else if (options.quickStart !== null) {
-      const plan = { rng: rng.fork('faults'), kinds, lengthMs }
+      const plan = { rng: rng.fork('faults'), kinds, lengthMs, isOrdinary: options.isOrdinary }
       unhealed.push(...(await runRounds({ world, clients, nemesis, say: tell, signal }, plan)))
     } else await nemesis.run(planFaults(rng.fork('faults'), lengthMs, kinds), signal)
   } catch (error) {

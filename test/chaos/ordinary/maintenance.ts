@@ -1,0 +1,118 @@
+// The maintenance that a DBA does while faults hit the cluster, with the commands of docs/operations.md.
+import { ctl } from '../../harness/ctl.ts'
+import { replaceAgent } from '../../harness/fast-failover.ts'
+import type { Member } from '../../harness/member.ts'
+import { sleep, until } from '../../harness/wait.ts'
+import type { Rounds } from '../rounds.ts'
+import type { JobName, PlannedJob } from './schedule.ts'
+
+export interface Workplace extends Rounds {
+  /** Settles when the faults of the round have ended. */
+  readonly faultsOver: Promise<unknown>
+}
+
+/** @returns whether the work is done. A cluster under a fault may refuse it, or fail in it. */
+type Job = (place: Workplace, job: PlannedJob) => Promise<boolean>
+
+/** This allows for the faults, for the rest of the state, and for the healing. */
+const LIMIT_MS = 420_000
+const STOP_LIMIT_MS = 60_000
+const RETRY_MS = 2000
+const SCHEDULED_IN_MS = 8000
+/** PostgreSQL's default of `max_locks_per_transaction`. */
+const LOCKS = 64
+
+export const JOBS: Readonly<Record<JobName, Job>> = {
+  'rolling-restart': (place) =>
+    recorded(place, 'rolling-restart', () =>
+      succeeds(place, 'restart', 'chaos', ...place.world.names, '--rolling', '--force'),
+    ),
+  'new-parameter': raiseParameter,
+  pause: pauseDuringFaults,
+  'restart-agent': (place, job) =>
+    onAgent(place, job, async (member) => {
+      await member.stop(STOP_LIMIT_MS)
+      await member.start()
+    }),
+  'replace-agent': (place, job) => onAgent(place, job, replaceAgent),
+  'scheduled-switchover': scheduleSwitchover,
+}
+
+/** A standby needs at least its primary's value of this parameter, so the order of the restarts matters, and a fault can upset it. */
+async function raiseParameter(place: Workplace, { round }: PlannedJob): Promise<boolean> {
+  const { members } = place.world.cluster
+  const value = String(LOCKS + round)
+  if (!(await succeeds(place, 'edit-config', '--pg', `max_locks_per_transaction=${value}`, '--force'))) return false
+  await sleep(RETRY_MS)
+  if (!(await recorded(place, 'new-parameter', () => succeeds(place, 'restart', 'chaos', '--pending', '--force'))))
+    return false
+  const shown = await Promise.all(members.map((one) => one.sql('SHOW max_locks_per_transaction').catch(() => [])))
+  return shown.every(([row]) => row?.['max_locks_per_transaction'] === value)
+}
+
+/**
+ * A paused cluster neither fails over nor starts a server, so it owes no writes until the resume. That comes only when every agent runs again,
+ * as docs/by-hand.md demands.
+ */
+async function pauseDuringFaults(place: Workplace): Promise<boolean> {
+  const end = place.nemesis.record('pause', [], place.clients.now())
+  try {
+    const isPaused = await succeeds(place, 'pause')
+    await place.faultsOver
+    // A pause whose command has failed may have reached the DCS all the same.
+    await until('the cluster is resumed', LIMIT_MS, async () => {
+      await sleep(RETRY_MS)
+      const { code, text } = await command(place, 'resume')
+      return code === 0 || /not paused/.test(text)
+    })
+    return isPaused
+  } finally {
+    end()
+  }
+}
+
+async function scheduleSwitchover(place: Workplace): Promise<boolean> {
+  const at = new Date(Date.now() + SCHEDULED_IN_MS)
+  const isScheduled = await succeeds(place, 'switchover', 'chaos', '--scheduled', at.toISOString(), '--force')
+  await sleep(Math.max(0, at.getTime() - Date.now()))
+  await recorded(place, 'scheduled-switchover', () =>
+    until('the agents have carried out or dropped the scheduled switchover', LIMIT_MS, async () => {
+      await sleep(RETRY_MS)
+      const answer = await (await place.world.cluster.leader())?.rest('GET', '/cluster')
+      return answer?.status === 200 && !answer.text.includes('scheduled_switchover')
+    }),
+  )
+  return isScheduled
+}
+
+function onAgent(
+  place: Workplace,
+  { kind, on }: PlannedJob,
+  work: (member: Member) => Promise<void>,
+): Promise<boolean> {
+  return place.nemesis.occupying(kind, on, work)
+}
+
+/** Like a switchover, this work restarts the count of an outage when it begins, but excuses no member. */
+async function recorded<T>({ nemesis, clients }: Workplace, kind: JobName, work: () => Promise<T>): Promise<T> {
+  const end = nemesis.record(kind, [], clients.now(), { isUnavoidable: false })
+  try {
+    return await work()
+  } finally {
+    end()
+  }
+}
+
+async function succeeds(place: Workplace, ...words: readonly string[]): Promise<boolean> {
+  return (await command(place, ...words)).code === 0
+}
+
+async function command(
+  { world, say }: Workplace,
+  ...words: readonly string[]
+): Promise<{ readonly code: number | null; readonly text: string }> {
+  const { code, stdout, stderr } = await ctl(world.cluster, words, { limitMs: LIMIT_MS })
+  const text = `${stdout}${stderr}`.trim()
+  say(`  matriarchctl ${words.join(' ')}: exit code ${code}, ${text.split('\n').at(-1)}`)
+  return { code, text }
+}
