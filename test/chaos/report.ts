@@ -40,7 +40,7 @@ function faultTable(faults: readonly FaultRecord[]): readonly string[] {
 }
 
 function describeOutage({ from, ms, owedMs, limitMs, faults }: JudgedOutage): string {
-  const during = faults.map(({ number, kind, on }) => `${number} ${kind} on ${on}`).join(', ')
+  const during = faults.map(({ number, kind, on }) => `${number} ${kind}${on && ` on ${on}`}`).join(', ')
   return `${seconds(ms)} at ${seconds(from)}, ${seconds(owedMs)} of it with a majority (limit ${limitMs / 1000} s): ${during || 'no fault'}`
 }
 

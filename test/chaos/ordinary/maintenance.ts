@@ -18,6 +18,8 @@ type Job = (place: Workplace, job: PlannedJob) => Promise<boolean>
 const LIMIT_MS = 420_000
 const STOP_LIMIT_MS = 60_000
 const RETRY_MS = 2000
+/** A member notices a changed parameter within `loop_wait`. */
+const NOTICE_MS = 12_000
 const SCHEDULED_IN_MS = 8000
 /** PostgreSQL's default of `max_locks_per_transaction`. */
 const LOCKS = 64
@@ -43,11 +45,18 @@ async function raiseParameter(place: Workplace, { round }: PlannedJob): Promise<
   const { members } = place.world.cluster
   const value = String(LOCKS + round)
   if (!(await succeeds(place, 'edit-config', '--pg', `max_locks_per_transaction=${value}`, '--force'))) return false
-  await sleep(RETRY_MS)
-  if (!(await recorded(place, 'new-parameter', () => succeeds(place, 'restart', 'chaos', '--pending', '--force'))))
-    return false
-  const shown = await Promise.all(members.map((one) => one.sql('SHOW max_locks_per_transaction').catch(() => [])))
-  return shown.every(([row]) => row?.['max_locks_per_transaction'] === value)
+  const hasValue = async (member: Member): Promise<boolean> =>
+    (await member.sql('SHOW max_locks_per_transaction').catch(() => []))[0]?.['max_locks_per_transaction'] === value
+  const hasNoticed = async (member: Member): Promise<boolean> =>
+    (await member.rest('GET', '/patroni'))?.text.includes('pending_restart') || hasValue(member)
+  // A member under a fault may not notice the change. The DBA restarts the others all the same.
+  await until('the restart is pending', NOTICE_MS, () => holdsForAll(members, hasNoticed)).catch(() => {})
+  const restart = (): Promise<boolean> => succeeds(place, 'restart', 'chaos', '--pending', '--force')
+  return (await recorded(place, 'new-parameter', restart)) && holdsForAll(members, hasValue)
+}
+
+async function holdsForAll(members: readonly Member[], holds: (member: Member) => Promise<boolean>): Promise<boolean> {
+  return (await Promise.all(members.map(holds))).every(Boolean)
 }
 
 /**
@@ -62,6 +71,8 @@ async function pauseDuringFaults(place: Workplace): Promise<boolean> {
     // A pause whose command has failed may have reached the DCS all the same.
     await until('the cluster is resumed', LIMIT_MS, async () => {
       await sleep(RETRY_MS)
+      const running = place.world.cluster.members.filter(({ isRunning }) => isRunning)
+      if (!(await holdsForAll(running, async (member) => (await member.report()) !== null))) return false
       const { code, text } = await command(place, 'resume')
       return code === 0 || /not paused/.test(text)
     })
