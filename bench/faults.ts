@@ -2,6 +2,7 @@
 
 import { rmSync } from 'node:fs'
 import { join } from 'node:path'
+import { pauseHost } from '../test/chaos/host-faults.ts'
 import { PORTS } from '../test/chaos/quick-start.ts'
 import { replaceAgent } from '../test/harness/fast-failover.ts'
 import type { Member } from '../test/harness/member.ts'
@@ -11,7 +12,7 @@ import { sleep, until } from '../test/harness/wait.ts'
 import { Rng } from '../test/simulation/engine/random.ts'
 import { type Bench, dynamicConfigOf, HEAL_MS, slowly } from './bench.ts'
 import { type Probe, probe, rejoinMs, streamsAfterMs } from './probe.ts'
-import { DCS_OUTAGE_MS, HANG_MS, REBOOT_MS, SECOND_LOSS_MS } from './rows.ts'
+import { DCS_OUTAGE_MS, HANG_MS, PAUSE_MS, REBOOT_MS, SECOND_LOSS_MS } from './rows.ts'
 import type { Figures } from './run.ts'
 import type { Scenario } from './scenarios.ts'
 
@@ -27,6 +28,7 @@ export const FAULTS: readonly Scenario[] = [
   { name: 'partition', run: isolatePrimary },
   { name: 'disk-hung', run: hangDisk },
   { name: 'standby-silent', run: loseStandby },
+  { name: 'pause-one-off', run: pauseWithOneOff },
   { name: 'dcs-outage', run: cutDcs },
   { name: 'site-lost', members: SITES.length, prepare: placeInSites, run: loseSite },
 ]
@@ -97,6 +99,30 @@ async function loseStandby(bench: Bench): Promise<Figures> {
   const rows = await bench.cluster.rows()
   const row = rows.find(({ role }) => role === 'sync_standby') ?? rows.find(({ role }) => role !== 'leader')
   return loseHosts(bench, () => [bench.cluster.member(row?.name ?? '')], { inPlace: true, watchMs: DELAYED_MS })
+}
+
+/** The standby stays off while the clients are watched, so a failover that the pause has set off would have to wait for the old primary. */
+function pauseWithOneOff(bench: Bench): Promise<Figures> {
+  const { cluster, world, timing } = bench
+  return probe(bench, {
+    load: async (primary, { repair }) => {
+      const standby = cluster.members.find((member) => member !== primary) ?? primary
+      repair(await bench.silence(standby))
+      await slowly(`the member key of ${standby.name} expires`, async () => {
+        const names = (await cluster.rows()).map(({ name }) => name)
+        return names.includes(primary.name) && !names.includes(standby.name)
+      })
+      // The leader needs up to one cycle to take the standby out of the quorum.
+      await sleep(timing.loopWait * 1000)
+    },
+    act: async (primary) => {
+      const resume = pauseHost(world, primary, 0)
+      await sleep(PAUSE_MS)
+      await resume()
+    },
+    inPlace: true,
+    watchMs: DELAYED_MS,
+  })
 }
 
 /** Kills the primary's agent for good. A plain cluster is watched beyond `ttl`: it is asynchronous, so its old primary could go on committing. */

@@ -5,6 +5,7 @@ import {
   DCS_OUTAGE_MS,
   HANG_MS,
   median,
+  PAUSE_MS,
   REBOOT_MS,
   type Row,
   rowsOf,
@@ -39,6 +40,10 @@ const FAULTS: Readonly<Record<string, readonly [string, string]>> = {
     '[`primary_stall_timeout`](../../docs/failover-timing.md#a-hung-disk-after-5-seconds)',
   ],
   'standby-silent': ['A standby is lost', 'none, because the other standby confirms commits'],
+  'pause-one-off': [
+    `A pause of ${PAUSE_MS / 1000} s with one member off`,
+    'none, because commits wait for the paused host',
+  ],
   'dcs-outage': [
     `The DCS is down for ${DCS_OUTAGE_MS / 1000} s`,
     '[`failsafe_mode`](../../docs/dcs-failures.md#failsafe-mode)',
@@ -85,6 +90,7 @@ Every run is in [failover.jsonl](failover.jsonl). A cell counts the runs of the 
 | \`agent-killed\` | The agent gets SIGKILL, and is not started again until another member commits. |
 | \`partition\` | The primary reaches neither its standbys nor the DCS, but its clients reach it. |
 | \`disk-hung\` | \`fsfreeze\` blocks the writes to the primary's disk, which also holds its Raft log, until commits resume or for ${HANG_MS / 1000} s. Each run is the first stall in 10 minutes. |
+| \`pause-one-off\` | A standby's host goes silent and stays off. \`loop_wait\` after its member key has expired, every process of the primary's host is suspended for ${PAUSE_MS / 1000} s, like a paused virtual machine. The time counts from that pause. |
 | \`dcs-outage\` | No packet reaches etcd, or the Raft port of any member. |
 | \`site-lost\` | \`init\` gets five members, in sites of two, two and one, with \`synchronous_cross_site: remote_only\`. The primary's host and the other one in its site go silent. Patroni ignores the sites. |
 | \`second-loss\` | \`init\` gets five members. The primary's host goes silent, and then that of its successor. The time counts from the second loss. |

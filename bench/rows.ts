@@ -21,6 +21,8 @@ export const HANG_MS = 45_000
 /** In the scenario `host-reboots`, the time from the loss of the host until its agent starts. */
 export const REBOOT_MS = 45_000
 export const DCS_OUTAGE_MS = 30_000
+/** In the scenario `pause-one-off`, how long the primary's host stands still. It is longer than the default `fast_failover_timeout`. */
+export const PAUSE_MS = 3000
 /** In the scenario `second-loss`, the time from the new primary's first commit until its host is lost too. */
 export const SECOND_LOSS_MS = 300
 
