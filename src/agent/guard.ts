@@ -43,8 +43,8 @@ export interface GuardParts {
 
 /** Builds the lease guard, if the configuration wants it and this platform has it. */
 export function guardFor(config: Config, deps: LeaseGuardDeps): GuardParts {
-  const place = new LeasePlace(config.postgresql.dataDir, deps.log)
-  const file = (): Promise<string> => place.path()
+  const leaseLocation = new LeasePlace(config.postgresql.dataDir, deps.log)
+  const file = (): Promise<string> => leaseLocation.path()
   return {
     fence: fenceFor(config, file, deps),
     peerGuard: new PeerLeaseGuard(

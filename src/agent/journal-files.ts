@@ -29,8 +29,8 @@ export interface JournalPlace {
 export class JournalFiles implements JournalKeeper {
   readonly #place: JournalPlace
   readonly #log: Log
-  #waiting = 0
-  #last: Promise<void> = Promise.resolve()
+  #pendingWrites = 0
+  #lastWrite: Promise<void> = Promise.resolve()
   #hasWarned = false
   /** The directory is there, and the file ends with a whole line. */
   #isReady = false
@@ -50,17 +50,17 @@ export class JournalFiles implements JournalKeeper {
 
   /** Resolves when all earlier records have been written. It does not fsync. */
   async flush(): Promise<void> {
-    await this.#last
+    await this.#lastWrite
   }
 
   keep(record: CycleRecord): void {
-    if (this.#waiting >= WAITING_MAX) return
-    this.#waiting += 1
-    this.#last = this.#last
+    if (this.#pendingWrites >= WAITING_MAX) return
+    this.#pendingWrites += 1
+    this.#lastWrite = this.#lastWrite
       .then(() => this.#write(`${JSON.stringify(record)}\n`))
       .catch((error: unknown) => this.#warnOnce(error))
       .finally(() => {
-        this.#waiting -= 1
+        this.#pendingWrites -= 1
       })
   }
 

@@ -1,3 +1,6 @@
+// Two agents under one member name would share a member key, and could both believe that they hold the leader lock. So a starting agent first makes
+// sure that no other agent uses its name.
+
 import { type ClusterView, failsafeMembers, isLocked, lockOwner, memberNamed } from '../cluster/keys/view.ts'
 import { type Addresses, authority, isElsewhere } from '../cluster/namesake.ts'
 import { DEFAULT_TIMING } from '../cluster/settings/settings.ts'
@@ -46,14 +49,14 @@ export async function awaitOwnName(check: NameCheck): Promise<NameVerdict> {
     if (round === 0) since = clock.now()
     const waitedMs = elapsedMs(since, clock.now())
     const keyUrl = memberNamed(view, name)?.data.apiUrl
-    const apiUrl = keyUrl ?? (await failsafeNamesake(view, check))
+    const apiUrl = keyUrl ?? (await failsafePrimaryOfSameName(view, check))
     if (!apiUrl) return { kind: 'free', view }
     const at = authority(apiUrl) ?? apiUrl
     // Later requests get a short timeout, so that they do not delay the start once the key is gone.
     const answerMs = round === 0 ? ANSWER_MS : POLL_MS
     if (await withBudget(clock, answerMs, signal, (budget) => peers.isAlive(apiUrl, budget))) return taken(at)
     const limitMs = check.expiryMs(view)
-    if (limitMs === null || (keyUrl && !mustExpire(view, check))) return { kind: 'free', view }
+    if (limitMs === null || (keyUrl && !mustAwaitKeyExpiry(view, check))) return { kind: 'free', view }
     if (waitedMs > limitMs)
       return taken(at, `: it does not answer, but it keeps renewing its ${keyUrl ? 'member key' : 'failsafe lease'}`)
     if (round === 0)
@@ -68,7 +71,7 @@ export async function awaitOwnName(check: NameCheck): Promise<NameVerdict> {
  * Returns the REST address of another primary with this member's name that runs in failsafe mode, or `null`. Such a primary has no keys in the DCS,
  * so only the members that consent to it know that it runs.
  */
-async function failsafeNamesake(
+async function failsafePrimaryOfSameName(
   view: ClusterView,
   { name, own, peers, clock, signal }: NameCheck,
 ): Promise<string | null> {
@@ -85,7 +88,7 @@ async function failsafeNamesake(
  * Whether this agent must wait for a member key of its name from another host to expire. It need not if the agent there has stopped its server
  * and does not lead: even if that agent still runs, losing the name does it no harm.
  */
-function mustExpire(view: ClusterView, { name, own }: NameCheck): boolean {
+function mustAwaitKeyExpiry(view: ClusterView, { name, own }: NameCheck): boolean {
   const data = memberNamed(view, name)?.data
   return data !== undefined && isElsewhere(data, own) && (data.state !== 'stopped' || lockOwner(view) === name)
 }

@@ -1,4 +1,7 @@
-/** `matriarch observe` watches a cluster that Patroni runs, and must change nothing. So `src/observe/` gets only the reading ports built here. */
+/**
+ * The command `matriarch observe`, which watches a cluster that Patroni runs and must change nothing. This file reads the options and Patroni's
+ * configuration, and starts the observer's loop and REST server, or prints its report. `src/observe/` gets only the reading ports built here.
+ */
 import { parseArgs } from 'node:util'
 import { parseListen } from '../api/server/listen.ts'
 import { RestServer } from '../api/server/rest-server.ts'
@@ -39,7 +42,7 @@ import { LostMembers } from './tasks/lost-members.ts'
 const PORT_OFFSET = 1000
 const REPORT_MS = 10_000
 const CHECKUP_MS = 120_000
-const NEVER = new AbortController().signal
+const NEVER_ABORTED = new AbortController().signal
 
 const USAGE = `usage: matriarch observe [--port PORT] [--report [--json]] configfile
 
@@ -53,7 +56,7 @@ options:
 PATRONI_* variables override the file, for example with read-only credentials: see docs/observe.md.
 `
 
-const ON_RAFT = `Patroni's own Raft cannot be observed: Matriarch does not speak its protocol, and so cannot read the cluster's keys.
+const RAFT_REFUSAL = `Patroni's own Raft cannot be observed: Matriarch does not speak its protocol, and so cannot read the cluster's keys.
 For a migration, see "From Patroni's Raft" in docs/migration-from-patroni.md.`
 
 /** @returns the exit code */
@@ -70,7 +73,7 @@ export async function observe(argv: readonly string[]): Promise<number> {
   if (first.kind === 'broken') return refuse(first.problems.map(printProblem).join('\n'))
   const { config } = first
   // Patroni's Raft has another protocol than ours, so the cluster's keys cannot be read.
-  if (config.store.kind === 'raft') return refuse(ON_RAFT)
+  if (config.store.kind === 'raft') return refuse(RAFT_REFUSAL)
   const patroniPort = parseListen(config.restapi.listen)?.port ?? 0
   const port = options.port ?? patroniPort + PORT_OFFSET
   if (port > 65535) return refuse(`there is no port ${port}: choose one with --port`)
@@ -86,14 +89,14 @@ export async function observe(argv: readonly string[]): Promise<number> {
   const peers = connectPeers(config, { clock, log })
   const get: ObserverPorts['get'] = (apiUrl, request, budget) =>
     peers.ask(apiUrl, { ...request, method: 'GET' }, budget)
-  const given = { log, get, portOffset: port - patroniPort }
-  const exit = await (options.report ? printReport(config, given, options.json) : serve(config, loaded.local, given))
+  const shared = { log, get, portOffset: port - patroniPort }
+  const exit = await (options.report ? printReport(config, shared, options.json) : serve(config, loaded.local, shared))
   peers.close()
   await logging.flush()
   return exit
 }
 
-type Given = Pick<ObserverPorts, 'log' | 'get' | 'portOffset'>
+type SharedPorts = Pick<ObserverPorts, 'log' | 'get' | 'portOffset'>
 
 /** Returns an error message for bad arguments. */
 export function readObserveOptions(argv: readonly string[]) {
@@ -123,10 +126,10 @@ function ownUrl({ restapi }: Config, portOffset: number): string {
   return shifted(`${restapi.certfile === null ? 'http' : 'https'}://${address}`, portOffset)
 }
 
-async function printReport(config: Config, { get, portOffset }: Given, asJson: boolean): Promise<number> {
+async function printReport(config: Config, { get, portOffset }: SharedPorts, asJson: boolean): Promise<number> {
   const url = ownUrl(config, portOffset)
   const endpoint = `report${asJson ? '?format=json' : ''}`
-  const reply = await withBudget(clock, REPORT_MS, NEVER, (budget) => get(url, { endpoint }, budget))
+  const reply = await withBudget(clock, REPORT_MS, NEVER_ABORTED, (budget) => get(url, { endpoint }, budget))
   if (reply.kind === 'silent' || reply.status !== 200) {
     const reason = reply.kind === 'silent' ? reply.reason : `HTTP ${reply.status}`
     return refuse(`no observer answers at ${url} (${reason}). Start it first, with the same --port.`)
@@ -135,8 +138,8 @@ async function printReport(config: Config, { get, portOffset }: Given, asJson: b
   return 0
 }
 
-async function serve(first: Config, local: LocalConfiguration, given: Given): Promise<number> {
-  const { log, portOffset } = given
+async function serve(first: Config, local: LocalConfiguration, shared: SharedPorts): Promise<number> {
+  const { log, portOffset } = shared
   const { name, scope, storePrefix: prefix, citus } = first
   const timing = { ttlMs: 30_000, loopWaitMs: 10_000, retryTimeoutMs: 3000 }
   const selected = selectReader(
@@ -153,19 +156,19 @@ async function serve(first: Config, local: LocalConfiguration, given: Given): Pr
   if (refusal !== null) log.warning(refusal)
   const server = serverReader(() => config, clock)
   const watch = new Watch({
-    ...given,
+    ...shared,
     name,
     scope,
     clock,
     server,
     dcs: { load: reader.load },
-    host: hostOf(() => config, server, log),
+    host: hostPortsOf(() => config, server, log),
     lost: new LostMembers(),
     configure(dynamic: JsonObject) {
       const outcome = effectiveConfig({ local, dynamic, previous: null, place: place() })
       if (outcome.kind === 'ok') config = outcome.config
       const found = (outcome.kind === 'ok' ? outcome.warnings : outcome.problems).map(printProblem)
-      return fileOf(config, refusal === null ? found : [refusal, ...found])
+      return configFactsOf(config, refusal === null ? found : [refusal, ...found])
     },
   })
   const listen = first.restapi.listen.replace(/\d+$/, (port) => String(Number(port) + portOffset))
@@ -185,7 +188,7 @@ async function serve(first: Config, local: LocalConfiguration, given: Given): Pr
   return started.kind === 'fatal' ? refuse(started.text) : 0
 }
 
-function fileOf(config: Config, warnings: readonly string[]): MemberFile {
+function configFactsOf(config: Config, warnings: readonly string[]): MemberFile {
   const { watchdog, journal, divergedWal, postgresql, citus } = config
   return {
     hasGuard: hasGuard(config),
@@ -198,7 +201,7 @@ function fileOf(config: Config, warnings: readonly string[]): MemberFile {
   }
 }
 
-function hostOf(config: () => Config, server: ServerReader, log: Log): ObserverPorts['host'] {
+function hostPortsOf(config: () => Config, server: ServerReader, log: Log): ObserverPorts['host'] {
   const problems = new MemberProblems()
   const disks = new Disks(config, problems)
   const activity = new ActivityWatch({
@@ -211,16 +214,16 @@ function hostOf(config: () => Config, server: ServerReader, log: Log): ObserverP
     sessions: (signal) => server.sessions(signal),
   })
   const check = async (settings: ClusterSettings): Promise<Checkup> => {
-    const found = await withBudget(clock, CHECKUP_MS, NEVER, ({ signal }) => server.checkup(signal))
+    const found = await withBudget(clock, CHECKUP_MS, NEVER_ABORTED, ({ signal }) => server.checkup(signal))
     const defects = typeof found === 'string' ? [] : defectsIn(found)
-    const commits = await server.commitSettings(NEVER)
+    const commits = await server.commitSettings(NEVER_ABORTED)
     return {
       server: typeof found === 'string' || commits ? found : 'it did not tell its commit settings',
       memory_bytes: new Host().look(clock.now()).memory?.totalBytes ?? null,
       is_fenced: config().watchdog.mode === 'required',
       is_standby_cluster: settings.standbyCluster !== null,
       repository: null,
-      latent_faults: await server.latentFaults(settings, NEVER),
+      latent_faults: await server.latentFaults(settings, NEVER_ABORTED),
       local_commit_sources: commits?.localCommitSources ?? [],
       problems: [...problems.list, ...defects.flatMap(({ code, text }) => (text === null ? [] : [{ code, text }]))],
     }

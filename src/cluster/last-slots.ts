@@ -7,9 +7,8 @@ import { type ClusterView, leaderMember } from './keys/view.ts'
 import type { ClusterSettings } from './settings/settings.ts'
 
 /**
- * Whether the cluster drops its logical slots. A standby cluster does, because nothing advances them there, and their WAL would fill the disk. They
- * are kept during a swap, the planned exchange of roles with a standby cluster, which may still be rolled back, so that their consumers can then go
- * on where they were.
+ * Whether the cluster drops its logical slots. A standby cluster does, because nothing advances them there, and their WAL would fill the disk. The
+ * exception is a swap, the planned exchange of roles with a standby cluster: it may still be rolled back, and the consumers then need their slots.
  */
 export function givesUpLogicalSlots(settings: Pick<ClusterSettings, 'standbyCluster' | 'clusterSwap'>): boolean {
   return settings.standbyCluster !== null && settings.clusterSwap === null

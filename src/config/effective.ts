@@ -1,6 +1,7 @@
 /**
  * Makes the configuration in force from a member's local configuration and the cluster's dynamic one. A bad dynamic value reaches all members at
- * once, so it is only reported. A fatal fault in the local configuration makes the result `broken`.
+ * once, so it is only reported. A fatal fault in the local configuration makes the result `broken`. A `Finding` names a faulty key, and becomes a
+ * `Problem` when its file and line are added.
  */
 
 import { TRUTHY_TAGS, tagConflicts } from '../cluster/keys/tags.ts'
@@ -53,23 +54,23 @@ export type EffectiveOutcome =
 /** Merges all configuration, and parses it into typed sections (spec configuration.md 2.3). It has no side effects. */
 export function effectiveConfig(request: EffectiveRequest): EffectiveOutcome {
   const { local, dynamic, previous, place, minimumTiming = MINIMUM_TIMING } = request
-  const unusable = unusableLocal(local.document)
+  const unusable = fatalShapeError(local.document)
   if (unusable) return { kind: 'broken', problems: [withLocation(unusable, local)], exitCode: 1 }
   const accepted = readDynamic(dynamic, minimumTiming, previous?.dynamic ?? request.lastGood)
   const { config, findings } = parseSections(local.document, accepted, place)
   const fatal = findings.filter((one) => one.severity === 'fatal')
   if (fatal.length > 0) return { kind: 'broken', problems: fatal.map((one) => withLocation(one, local)), exitCode: 1 }
-  const ofDynamic = dynamicProblems(accepted.findings, dynamic, local)
-  // A finding whose key is in no local source comes from the dynamic document. It is left out here, because `ofDynamic` already has it.
-  const ofSections = findings
+  const fromDynamic = dynamicProblems(accepted.findings, dynamic, local)
+  // A finding whose key is in no local source comes from the dynamic document. It is left out here, because `fromDynamic` already has it.
+  const fromSections = findings
     .map((one) => withLocation(one, local))
     .filter((one) => one.key === '' || one.file !== null)
-  const problems = [...ofDynamic, ...ofSections]
+  const problems = [...fromDynamic, ...fromSections]
   const isKnown = (one: Problem): boolean =>
     previous?.findings.some((old) => old.key === one.key && old.message === one.message) ?? false
   return {
     kind: 'ok',
-    config: { ...config, findings: problems, unusable: ofDynamic.filter((one) => one.severity === 'error') },
+    config: { ...config, findings: problems, unusable: fromDynamic.filter((one) => one.severity === 'error') },
     warnings: [
       ...(previous?.local === local.document ? [] : localWarnings(local)),
       ...problems.filter((one) => !isKnown(one)),
@@ -110,7 +111,9 @@ export function localWarnings(local: LocalConfiguration): Problem[] {
     ...local.environment.warnings.map(withoutLocation),
     ...(local.secrets?.findings ?? []).map((finding) => withLocation(finding, local)),
     ...unknownKeys(local.document).map((finding) => withLocation(finding, local)),
-    ...local.sources.flatMap(({ ambiguous = [] }) => ambiguous).map((path) => withLocation(unquoted(path), local)),
+    ...local.sources
+      .flatMap(({ ambiguous = [] }) => ambiguous)
+      .map((path) => withLocation(needsQuotesWarning(path), local)),
     ...local.sources.flatMap(repeatedKeys),
     ...leftAsFound(local.document).map((finding) => withLocation(finding, local)),
     ...tagConflicts(isObject(tags) ? tags : {}).map(withoutLocation),
@@ -126,13 +129,13 @@ function repeatedKeys({ origin, repeated = [] }: Source): Problem[] {
   return repeated.map(({ key, line }) => ({ severity: 'warning', key: '', message: `${key} ${because}`, file, line }))
 }
 
-function unquoted(path: readonly (string | number)[]): Finding {
+function needsQuotesWarning(path: readonly (string | number)[]): Finding {
   const message =
     'is read as another text than the one that is written, because it looks like a number or a boolean; put it in quotes'
   return { severity: 'warning', path: path.map(String), message }
 }
 
-function unusableLocal(document: JsonObject): Finding | null {
+function fatalShapeError(document: JsonObject): Finding | null {
   const postgresql = document['postgresql']
   if (isTruthy(postgresql) && !isObject(postgresql))
     return { severity: 'fatal', path: ['postgresql'], message: 'is not a dictionary' }

@@ -29,7 +29,7 @@ export interface Secrets {
 export async function readSecrets(
   written: JsonObject,
   paths: readonly (readonly string[])[] = SECRET_PATHS,
-  read: (file: string) => Promise<Buffer> = readStart,
+  read: (file: string) => Promise<Buffer> = readLimited,
 ): Promise<Secrets> {
   let document = written
   const files = new Map<string, string>()
@@ -42,7 +42,8 @@ export async function readSecrets(
     const file = at(written, path)
     if (file === undefined) continue
     document = withValue(document, path, null)
-    // Both keys are no error, because a variable has to override the file, and entrypoints of containers set the one from the other.
+    // Setting both `password` and `password_file` is only a warning, because an environment variable has to be able to override the file, and the
+    // entrypoints of containers set the one from the other.
     if ((at(written, secret) ?? '') !== '') {
       findings.push({
         severity: 'warning',
@@ -64,9 +65,9 @@ export async function readSecrets(
       document = withValue(document, secret, secretIn(await readBefore(deadline, file, read)))
       files.set(secret.join('.'), file)
     } catch (error) {
-      const reason = error instanceof Unusable ? error.message : whyUnreadable(error)
+      const reason = error instanceof UnusableSecretError ? error.message : whyUnreadable(error)
       findings.push({ severity: 'fatal', path, message: `${file}: ${reason}` })
-      if (unfinished.has(file)) hung = file
+      if (pendingReads.has(file)) hung = file
     }
   }
   return { document, files, findings }
@@ -92,37 +93,39 @@ export async function withSecrets(written: JsonObject, paths = SECRET_PATHS): Pr
  */
 const NO_PATH = 'expected an absolute path without variables, such as /run/credentials/matriarch.service/NAME'
 
-class Unusable extends Error {}
+class UnusableSecretError extends Error {}
 
 /** A read from a hung file system cannot be cancelled, and blocks one of Node's few I/O threads. So a later reload waits for the same read. */
-const unfinished = new Map<string, Promise<Buffer>>()
+const pendingReads = new Map<string, Promise<Buffer>>()
 
 function readBefore(deadline: number, file: string, read: (file: string) => Promise<Buffer>): Promise<Buffer> {
-  const reading = unfinished.get(file) ?? read(file).finally(() => unfinished.delete(file))
-  unfinished.set(file, reading)
+  const reading = pendingReads.get(file) ?? read(file).finally(() => pendingReads.delete(file))
+  pendingReads.set(file, reading)
   return new Promise((resolve, reject) => {
-    const giveUp = (): void => reject(new Unusable(`was not read within ${LIMIT_MS / 1000} s`))
+    const giveUp = (): void => reject(new UnusableSecretError(`was not read within ${LIMIT_MS / 1000} s`))
     const timer = setTimeout(giveUp, Math.max(0, deadline - performance.now()))
     reading.finally(() => clearTimeout(timer)).then(resolve, reject)
   })
 }
 
 /** Reads one byte more than a secret may have. It follows symbolic links, because Kubernetes replaces a mounted Secret by changing one. */
-async function readStart(file: string): Promise<Buffer> {
+async function readLimited(file: string): Promise<Buffer> {
   // This is asked first, because merely opening a device can have an effect.
-  if (!(await stat(file)).isFile()) throw new Unusable('is not a regular file')
+  if (!(await stat(file)).isFile()) throw new UnusableSecretError('is not a regular file')
   const handle = await open(file, constants.O_RDONLY | constants.O_NONBLOCK)
   return Buffer.concat(await handle.createReadStream({ end: BYTES_MAX }).toArray())
 }
 
 /** A byte order mark and the line ends after the secret are dropped. Spaces belong to it. */
 function secretIn(bytes: Buffer): string {
-  if (bytes.length > BYTES_MAX) throw new Unusable(`is larger than ${BYTES_MAX} bytes: expected only the secret`)
+  if (bytes.length > BYTES_MAX)
+    throw new UnusableSecretError(`is larger than ${BYTES_MAX} bytes: expected only the secret`)
   const text = new TextDecoder('utf-8', { fatal: true }).decode(bytes)
-  if (text.trim() === '') throw new Unusable('is empty')
+  if (text.trim() === '') throw new UnusableSecretError('is empty')
   const [secret = '', ...rest] = text.split(/[\r\n]/)
-  if (rest.some((line) => line !== '')) throw new Unusable('has more than one line: expected only the secret')
-  if (/(?!\t)\p{Cc}/u.test(secret)) throw new Unusable('has a control character: expected text in UTF-8')
+  if (rest.some((line) => line !== ''))
+    throw new UnusableSecretError('has more than one line: expected only the secret')
+  if (/(?!\t)\p{Cc}/u.test(secret)) throw new UnusableSecretError('has a control character: expected text in UTF-8')
   return secret
 }
 

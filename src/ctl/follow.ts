@@ -1,3 +1,5 @@
+// For commands such as `reinit --wait`: polls members that have accepted a request until each has finished its work, and shows the progress.
+
 import { parseProblems } from '../cluster/reports/member-problem.ts'
 import { needsNoStream } from '../cluster/reports/stream-need.ts'
 import { ProgressMeter, parseAmount, progressText } from '../cluster/reports/work-progress.ts'
@@ -18,7 +20,7 @@ export interface Work {
   finished(name: string): string
   /** Whether the member has finished, judged by its answer to `GET /patroni`. */
   isDone(name: string, status: JsonObject): boolean
-  /** Called with each status of a member that has not finished. */
+  /** Called with each status of a member that has not finished, so that the command can intervene. */
   help?(member: Target, status: JsonObject): Promise<void>
   readonly limitMs: number
 }
@@ -33,36 +35,36 @@ const SILENCE_LIMIT_MS = 300_000
  */
 export async function follow(session: Session, members: readonly Target[], work: Work): Promise<boolean> {
   const { terminal, clock, log, signal } = session
-  const line = new ProgressDisplay(session)
+  const display = new ProgressDisplay(session)
   const meters = new Map<Target, ProgressMeter>()
   const began = clock.now()
-  const heard = new Map(members.map((target) => [target, began]))
-  let open = members
+  const lastAnswerAt = new Map(members.map((target) => [target, began]))
+  let unfinished = members
   let announced = ''
   let isComplete = true
   const warned = new Set<string>()
-  while (open.length > 0) {
-    if (nameList(open) !== announced) terminal.write(`${work.announcement}${nameList(open)}\n`)
-    announced = nameList(open)
+  while (unfinished.length > 0) {
+    if (nameList(unfinished) !== announced) terminal.write(`${work.announcement}${nameList(unfinished)}\n`)
+    announced = nameList(unfinished)
     await clock.sleep(POLL_MS, signal)
     signal.throwIfAborted()
     const details: string[] = []
-    const left: Target[] = []
-    for (const target of open) {
+    const stillUnfinished: Target[] = []
+    for (const target of unfinished) {
       const status = await statusOf(session, target)
       const now = clock.now()
-      if (status) heard.set(target, now)
-      const silentMs = elapsedMs(heard.get(target) ?? began, now)
+      if (status) lastAnswerAt.set(target, now)
+      const silentMs = elapsedMs(lastAnswerAt.get(target) ?? began, now)
       if (status && work.isDone(target.name, status)) {
-        line.clear()
+        display.clear()
         terminal.write(`${work.finished(target.name)}\n`)
       } else if (silentMs > SILENCE_LIMIT_MS) {
-        line.clear()
+        display.clear()
         giveUp(
           `Member ${target.name} has not answered for ${SILENCE_LIMIT_MS / 1000} seconds, no longer waiting for it`,
         )
       } else {
-        left.push(target)
+        stillUnfinished.push(target)
         warnOfProblems(target.name, status)
         if (status) await work.help?.(target, status)
         const meter = meters.get(target) ?? new ProgressMeter(clock)
@@ -70,17 +72,17 @@ export async function follow(session: Session, members: readonly Target[], work:
         details.push(`${target.name}: ${status ? describe(status, meter) : 'no answer'}`)
       }
     }
-    open = left
+    unfinished = stillUnfinished
     const elapsed = elapsedMs(began, clock.now())
     const waited = ` (${Math.round(elapsed / 1000)} s of at most ${work.limitMs / 1000} s)`
-    if (open.length > 0) line.show(details.map((text, i) => (i === details.length - 1 ? text + waited : text)))
-    if (open.length > 0 && elapsed >= work.limitMs) {
-      line.clear()
+    if (unfinished.length > 0) display.show(details.map((text, i) => (i === details.length - 1 ? text + waited : text)))
+    if (unfinished.length > 0 && elapsed >= work.limitMs) {
+      display.clear()
       giveUp(`Not finished after ${work.limitMs / 1000} seconds: ${details.join('; ')}. It goes on by itself`)
       return false
     }
   }
-  line.clear()
+  display.clear()
   return isComplete
 
   /** Shows each problem once. A member repeats a failed attempt by itself, and would otherwise only look slow. */
@@ -89,7 +91,7 @@ export async function follow(session: Session, members: readonly Target[], work:
       const warning = `${name}: ${text}`
       if (warned.has(warning)) continue
       warned.add(warning)
-      line.clear()
+      display.clear()
       log.warning(warning)
     }
   }

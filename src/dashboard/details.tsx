@@ -12,7 +12,10 @@ export function Details({ state }: { readonly state: ClusterState }) {
         <section aria-labelledby="lock">
           <h2 id="lock">Leader lock, DCS and failover</h2>
           <dl>
-            {facts(state).map(([name, value]) => [<dt key={name}>{name}</dt>, <dd key={`${name}=`}>{value}</dd>])}
+            {lockAndFailoverRows(state).map(([name, value]) => [
+              <dt key={name}>{name}</dt>,
+              <dd key={`${name}=`}>{value}</dd>,
+            ])}
           </dl>
         </section>
         <Storage state={state} />
@@ -50,18 +53,18 @@ function lastBackupText({ backups }: ClusterState): string {
     : `The last backup finished ${spanText(backups.lastMsAgo)} ago.`
 }
 
-function facts(state: ClusterState): readonly (readonly [string, string])[] {
-  const { settings, sync, members, lockOwner, storeHeardMsAgo, planned, teller } = state
+function lockAndFailoverRows(state: ClusterState): readonly (readonly [string, string])[] {
+  const { settings, sync, members, lockOwner, storeHeardMsAgo, planned, teller: reportingMember } = state
   const leader = members.find(({ isLeader }) => isLeader)
-  const left = leader?.leaseLeftMs
-  const lease = left == null ? '' : `, expires in ${spanText(left)} unless renewed`
+  const leaseLeftMs = leader?.leaseLeftMs
+  const lease = leaseLeftMs == null ? '' : `, expires in ${spanText(leaseLeftMs)} unless renewed`
   const quorum = sync?.quorum ? `, ${sync.quorum} of them must confirm a successor` : ''
   const restarts = members.flatMap(({ name, scheduledRestart }) =>
     scheduledRestart ? [`${name} at ${scheduledRestart}`] : [],
   )
   return [
     ['Leader lock', lockOwner === null ? 'not held' : `${lockOwner}, TTL ${spanText(settings.ttlMs)}${lease}`],
-    ['DCS', `last response ${spanText(storeHeardMsAgo)} ago, at ${teller}`],
+    ['DCS', `last response ${spanText(storeHeardMsAgo)} ago, at ${reportingMember}`],
     ['Automatic failover', settings.paused ? 'OFF: the cluster is paused' : 'on'],
     ...(state.fastFailover ? [['Fast failover', state.fastFailover] as const] : []),
     [

@@ -1,3 +1,5 @@
+// The dashboard's entry point in the browser. At `/clusters` it shows the list of all clusters, and otherwise the live page of one cluster.
+
 import { render } from 'preact'
 import { VERDICTS } from '../diagnostics/status/verdict-codes.ts'
 import { followJournals } from './journals.ts'

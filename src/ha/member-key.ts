@@ -31,7 +31,7 @@ export const NO_REPORT: OwnReport = {
   overload: {},
 }
 
-function change(memory: Pick<Memory, 'report'>, changes: Partial<OwnReport>): void {
+function updateReport(memory: Pick<Memory, 'report'>, changes: Partial<OwnReport>): void {
   memory.report = { ...memory.report, ...changes }
 }
 
@@ -45,8 +45,8 @@ export function isLeaving(ha: TagScope): boolean {
 }
 
 /**
- * Tags as others should see them now: a standby that is being stopped gets `nosync` for a while, and so does one that cannot vote in an
- * election.
+ * The tags that the member key shows. A standby gets `nosync` while the agent stops or restarts it. A crashed primary whose WAL is unreadable gets it
+ * too, because it cannot vote in an election.
  */
 export function effectiveTags(ha: TagScope): Tags {
   const { tags } = ha.identity()
@@ -94,10 +94,11 @@ export async function memberData(ha: OwnMember, signal: AbortSignal): Promise<Js
   // primary and never publish the shutdown checkpoint.
   if (memory.settings.clusterSwap) data['cluster_swap'] = memory.settings.clusterSwap.id
   if (isLeader(ha) && memory.checkpoint?.state !== 'announced') data['checkpoint_after_promote'] = false
+  // Standbys that need a new copy of the data take turns, and this claim announces that it is this member's turn.
   if (memory.rebuild.claim !== null) data[CLAIM_KEY] = memory.rebuild.claim
   const fastFailover = ha.fastFailover?.state()
   if (fastFailover) data['fast_failover'] = fastFailover
-  const overload = noteOverload(ha)
+  const overload = sampleOverload(ha)
   if (overload.length > 0) data['overload'] = overload
   const routers = isLeader(ha) ? ha.routers.present : []
   if (routers.length > 0) data['routers'] = [...routers].sort()
@@ -112,7 +113,7 @@ export async function memberData(ha: OwnMember, signal: AbortSignal): Promise<Js
     (postgres.state === 'running' || postgres.state === 'restarting' || isStarting(postgres.state))
   ) {
     const outcome = await sql.observe(signal)
-    if (outcome.kind === 'observed') Object.assign(data, await positions(ha, outcome.observation, signal))
+    if (outcome.kind === 'observed') Object.assign(data, await walPositionFields(ha, outcome.observation, signal))
   }
   reportDeadTimeline(ha)
   reportForeignSenders(ha)
@@ -125,14 +126,14 @@ export async function memberData(ha: OwnMember, signal: AbortSignal): Promise<Js
  * The signs that this member is overloaded. They are in the member key because the Kubernetes operator watches it, and does not poll a healthy
  * cluster.
  */
-function noteOverload({ memory, clock }: Pick<Ha, 'memory' | 'clock'>): readonly OverloadSign[] {
+function sampleOverload({ memory, clock }: Pick<Ha, 'memory' | 'clock'>): readonly OverloadSign[] {
   const now = clock.now()
   const slow = memory.progress.stalls.find(({ cause }) => cause === 'connections_slow')
   const facts = {
     starvedMs: clock.starvedMs?.(later(now, -STARVATION_SPAN_MS)) ?? 0,
     slowForMs: slow ? elapsedMs(slow.beganAt, now) : 0,
   }
-  change(memory, { overload: nextOverload(memory.report.overload, facts, now) })
+  updateReport(memory, { overload: nextOverload(memory.report.overload, facts, now) })
   return overloadSigns(memory.report.overload, now)
 }
 
@@ -141,34 +142,42 @@ export function tellProblems(ha: Pick<Ha, 'memory' | 'journal' | 'problems'>): v
   const { list } = ha.problems
   const { problems } = ha.memory.report
   if (list === problems || (list.length === 0 && problems.length === 0)) return
-  change(ha.memory, { problems: list })
+  updateReport(ha.memory, { problems: list })
   saw(ha, 'problems', { texts: list.map(({ text }) => text), codes: list.map(({ code }) => code) })
 }
 
 const DAMAGED_PAGES =
   'PostgreSQL has read pages with a wrong checksum here, and its log names the files. Another member may have the only intact copy of them: do not reinitialize one from this member'
 
-async function positions(
+/**
+ * The member key's fields for the WAL position, timeline and replication state. The same observation also updates the problems of archiving and
+ * checksums, and whether this standby has WAL past the point where the cluster left its timeline (`isLeftBehind`).
+ */
+async function walPositionFields(
   ha: Pick<Ha, 'name' | 'memory' | 'clock' | 'identity' | 'log' | 'postgres' | 'problems' | 'sql' | 'probes'>,
-  seen: Observation,
+  observation: Observation,
   signal: AbortSignal,
 ): Promise<JsonObject> {
-  change(ha.memory, { archive: reportArchiving(ha, seen) })
-  if (ha.problems.report('checksum_failures', seen.checksumFailures ? DAMAGED_PAGES : null)) ha.log.error(DAMAGED_PAGES)
-  correctTimeline(ha.memory, seen)
-  if (!seen.inRecovery) {
-    change(ha.memory, { isLeftBehind: false })
-    return { xlog_location: seen.primaryLsn, ...(seen.timeline > 0 ? { timeline: seen.timeline } : {}) }
+  updateReport(ha.memory, { archive: reportArchiving(ha, observation) })
+  if (ha.problems.report('checksum_failures', observation.checksumFailures ? DAMAGED_PAGES : null))
+    ha.log.error(DAMAGED_PAGES)
+  correctTimeline(ha.memory, observation)
+  if (!observation.inRecovery) {
+    updateReport(ha.memory, { isLeftBehind: false })
+    return {
+      xlog_location: observation.primaryLsn,
+      ...(observation.timeline > 0 ? { timeline: observation.timeline } : {}),
+    }
   }
-  const reached = Math.max(seen.receivedLsn, seen.replayedLsn)
+  const reached = Math.max(observation.receivedLsn, observation.replayedLsn)
   const data: Record<string, Json> = { xlog_location: reached }
-  if (seen.replayedLsn > 0) data['replay_lsn'] = seen.replayedLsn
-  if (seen.receivedLsn > 0) data['receive_lsn'] = seen.receivedLsn
-  if (seen.walReceiver?.status === 'streaming') data['replication_state'] = 'streaming'
-  else if (seen.hasRestoreCommand) data['replication_state'] = 'in archive recovery'
-  const timeline = await learnTimeline(ha, seen, signal)
+  if (observation.replayedLsn > 0) data['replay_lsn'] = observation.replayedLsn
+  if (observation.receivedLsn > 0) data['receive_lsn'] = observation.receivedLsn
+  if (observation.walReceiver?.status === 'streaming') data['replication_state'] = 'streaming'
+  else if (observation.hasRestoreCommand) data['replication_state'] = 'in archive recovery'
+  const timeline = await learnTimeline(ha, observation, signal)
   if (timeline !== null && timeline > 0) data['timeline'] = timeline
-  change(ha.memory, { isLeftBehind: isLeftBehind(ha, seen, timeline) ?? ha.memory.report.isLeftBehind })
+  updateReport(ha.memory, { isLeftBehind: isLeftBehind(ha, observation, timeline) ?? ha.memory.report.isLeftBehind })
   return data
 }
 
@@ -199,7 +208,7 @@ const LOST_WRITES_TOLERATED = 2
 /** Reports failed writes of the member key as a problem. That problem changes the key, so each cycle tries a real write until one succeeds. */
 function reportWrite(ha: Pick<Ha, 'memory' | 'problems' | 'log'>, outcome: StoreOutcome): void {
   const failedWrites = outcome.kind === 'done' ? 0 : ha.memory.report.failedWrites + 1
-  change(ha.memory, { failedWrites })
+  updateReport(ha.memory, { failedWrites })
   if (outcome.kind === 'done') return void ha.problems.report('dcs_write_fails', null)
   if (outcome.kind === 'unknown' && failedWrites <= LOST_WRITES_TOLERATED) return
   const text = `Writes to the DCS fail, and a failover needs them: ${outcome.reason}`

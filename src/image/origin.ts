@@ -25,7 +25,7 @@ export interface Origin {
 }
 
 /** Describes this container's own cluster. */
-interface Own {
+interface OwnCluster {
   readonly scope: string
   readonly archive: Archive | null
 }
@@ -39,7 +39,7 @@ const FETCH = '/usr/lib/matriarch/node/node /usr/lib/matriarch-image/fetch-backu
 const STANDBY_METHOD = 'bootstrap_standby_with_wale'
 
 /** Reads the variables `CLONE_*` and `STANDBY_*`. */
-export function readOrigin(variables: Variables, container: Container, own: Own): Origin {
+export function readOrigin(variables: Variables, container: Container, own: OwnCluster): Origin {
   const standby = standbyCluster(variables, container, own)
   const method = variables.matching(
     'CLONE_METHOD',
@@ -48,18 +48,22 @@ export function readOrigin(variables: Variables, container: Container, own: Own)
   )
   if (method === null) return standby
   const { bootstrap, files } =
-    method === 'CLONE_WITH_BASEBACKUP' ? fromServer(variables, container) : fromBackup(variables, container, own)
+    method === 'CLONE_WITH_BASEBACKUP'
+      ? cloneFromServer(variables, container)
+      : cloneFromBackup(variables, container, own)
   return { ...standby, bootstrap, files: [...standby.files, ...files] }
 }
 
-function fromServer(variables: Variables, { places: { data, run } }: Container): Origin {
+function cloneFromServer(variables: Variables, { places: { data, run } }: Container): Origin {
   // pg_basebackup needs no scope. The operator sets CLONE_SCOPE anyway, so it is read here to keep it from being reported as unused.
   variables.text('CLONE_SCOPE')
-  const [host, user, password] = ['CLONE_HOST', 'CLONE_USER', 'CLONE_PASSWORD'].map((name) => needed(variables, name))
+  const [host, user, password] = ['CLONE_HOST', 'CLONE_USER', 'CLONE_PASSWORD'].map((name) =>
+    requiredCloneVariable(variables, name),
+  )
   const port = variables.integer('CLONE_PORT', [1, 65535]) ?? 5432
   // The marker file gives the clone an ID of its own, which keeps it from archiving into its source's repository.
-  const marked = `sh -c '"$@" && cat /proc/sys/kernel/random/uuid > ${data}/${COPY_MARK}' sh`
-  const command = `${marked} pg_basebackup --pgdata=${data} --wal-method=stream --checkpoint=fast --no-password --host=${host} --port=${port} --username=${user}`
+  const markAsCloneAfter = `sh -c '"$@" && cat /proc/sys/kernel/random/uuid > ${data}/${COPY_MARK}' sh`
+  const command = `${markAsCloneAfter} pg_basebackup --pgdata=${data} --wal-method=stream --checkpoint=fast --no-password --host=${host} --port=${port} --username=${user}`
   const escaped = [host, port, '*', user, password].map((part) => String(part).replace(/[\\:]/g, '\\$&'))
   return {
     ...EMPTY,
@@ -68,21 +72,25 @@ function fromServer(variables: Variables, { places: { data, run } }: Container):
   }
 }
 
-function fromBackup(variables: Variables, container: Container, own: Own): Origin {
-  const request: ArchiveRequest = { ...container, prefix: 'CLONE_', scope: needed(variables, 'CLONE_SCOPE') }
+function cloneFromBackup(variables: Variables, container: Container, own: OwnCluster): Origin {
+  const request: ArchiveRequest = {
+    ...container,
+    prefix: 'CLONE_',
+    scope: requiredCloneVariable(variables, 'CLONE_SCOPE'),
+  }
   const archive = readArchive(variables, request)
   if (archive === null) {
     variables.problems.push('CLONE_METHOD: no variable says where the backups are, such as CLONE_WAL_S3_BUCKET')
     return EMPTY
   }
   const { words, settings } = readTarget(variables, container.facts.nowMs)
-  const ownWords = own.archive
+  const ownArchiveArguments = own.archive
     ? [`--own-tool=${own.archive.tool}`, ...own.archive.command.map((word) => `--own-command=${word}`)]
     : []
   // `PASS_TIMELINES` makes the promotion skip the timeline numbers that the archives already have.
   const restore = PASS_TIMELINES + strictRestoreCommand(archive.tool, archive.command, request.scope)
   const method = {
-    command: fetchCommand(archive, request, [`--clone=${own.scope}`, ...ownWords, ...words]),
+    command: fetchCommand(archive, request, [`--clone=${own.scope}`, ...ownArchiveArguments, ...words]),
     no_params: true,
     recovery_conf: { restore_command: restore, ...settings },
   }
@@ -111,11 +119,12 @@ function readTarget(
     variables.problems.push('CLONE_TARGET_TIME, CLONE_TARGET_LSN and CLONE_TARGET_NAME: expected only one of them')
   if (name !== null && (time !== null || !/^\w[\w-]*$/.test(name)))
     variables.refuse('CLONE_BACKUP_NAME', 'the name of a backup, and no CLONE_TARGET_TIME')
-  const along = timeline === null ? [] : [`--timeline=${timeline}`]
-  const from = [...(name === null ? [] : [`--name=${name}`]), ...along]
-  if (lsn !== null) return { words: [`--lsn=${lsn}`, ...from], settings: { ...settings, recovery_target_lsn: lsn } }
+  const timelineArguments = timeline === null ? [] : [`--timeline=${timeline}`]
+  const backupChoice = [...(name === null ? [] : [`--name=${name}`]), ...timelineArguments]
+  if (lsn !== null)
+    return { words: [`--lsn=${lsn}`, ...backupChoice], settings: { ...settings, recovery_target_lsn: lsn } }
   if (point !== null)
-    return { words: [`'--point=${point}'`, ...from], settings: { ...settings, recovery_target_name: point } }
+    return { words: [`'--point=${point}'`, ...backupChoice], settings: { ...settings, recovery_target_name: point } }
   if (name !== null) {
     return {
       words: [`--name=${name}`],
@@ -129,7 +138,7 @@ function readTarget(
   // A time in the future means the latest state.
   if (atMs === null || atMs > nowMs) return { words: [], settings }
   return {
-    words: [`--before=${new Date(atMs).toISOString()}`, ...along],
+    words: [`--before=${new Date(atMs).toISOString()}`, ...timelineArguments],
     settings: { ...settings, recovery_target_time: recoveryTime(atMs) },
   }
 }
@@ -152,7 +161,7 @@ function fetchCommand(
 }
 
 /** A standby cluster follows a server, an archive, or both. */
-function standbyCluster(variables: Variables, container: Container, own: Own): Origin {
+function standbyCluster(variables: Variables, container: Container, own: OwnCluster): Origin {
   // STANDBY_METHOD is read only so that it is not reported as unused. The other variables imply the method.
   variables.text('STANDBY_METHOD')
   const host = variables.word('STANDBY_HOST')
@@ -177,7 +186,7 @@ function standbyCluster(variables: Variables, container: Container, own: Own): O
   }
 }
 
-function needed(variables: Variables, name: string): string {
+function requiredCloneVariable(variables: Variables, name: string): string {
   if (variables.text(name) === null) variables.problems.push(`${name}: is not set, and CLONE_METHOD needs it`)
   return (name === 'CLONE_PASSWORD' ? variables.matching(name, /^.+$/, 'one line') : variables.word(name)) ?? ''
 }

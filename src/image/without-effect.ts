@@ -1,3 +1,5 @@
+// Notes for the log of the container image, about environment variables that a user has set but that have no effect, as after a move from Spilo.
+
 import { OWN_PAM_MODULE } from './human-login.ts'
 import type { Variables } from './variables.ts'
 

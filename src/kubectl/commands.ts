@@ -39,13 +39,13 @@ export async function memberPods(kubectl: Kubectl, name: string): Promise<readon
 export async function status({ kubectl, name, nowMs, say }: Invocation): Promise<void> {
   const cluster = await kubectl.get(CLUSTERS, name)
   // A user who may not list pods or Backups still gets the rest of the status.
-  const unseen = (error: Error): readonly JsonObject[] => {
+  const reportAndSkip = (error: Error): readonly JsonObject[] => {
     say(error.message)
     return []
   }
   const [pods, backups] = await Promise.all([
-    memberPods(kubectl, name).catch(unseen),
-    kubectl.get(BACKUPS).then((found) => listAt(found, 'items').filter(isObject), unseen),
+    memberPods(kubectl, name).catch(reportAndSkip),
+    kubectl.get(BACKUPS).then((found) => listAt(found, 'items').filter(isObject), reportAndSkip),
   ])
   say(
     statusText({
@@ -57,6 +57,7 @@ export async function status({ kubectl, name, nowMs, say }: Invocation): Promise
   )
 }
 
+/** Asks the operator for a switchover to `to` by an annotation, and waits for its answer in a second annotation. */
 export async function promoteMember(
   { kubectl, name, say, waiting }: Invocation,
   to: string,
@@ -68,11 +69,11 @@ export async function promoteMember(
   if (from === '')
     throw new Error(`${name} has no leader that could hand over. See why: kubectl exec ${to} -- matriarchctl status`)
   if (!members.includes(to)) throw new Error(`${to} is no member of ${name}: expected one of ${members.join(', ')}`)
-  const ask = (request: string | null): Promise<JsonObject> =>
+  const setRequest = (request: string | null): Promise<JsonObject> =>
     kubectl.patch(CLUSTERS, name, {
       metadata: { annotations: { [SWITCHOVER_REQUEST]: request, [SWITCHOVER_ANSWER]: null } },
     })
-  await ask(JSON.stringify({ from, to, allowSlotLoss }))
+  await setRequest(JSON.stringify({ from, to, allowSlotLoss }))
   say(`The operator is asked to make ${to} the leader`)
   if (!waiting) return
   let answer: SwitchoverAnswer | null = null
@@ -89,7 +90,7 @@ export async function promoteMember(
     }
   } finally {
     // The request is withdrawn, so that an operator which comes back tomorrow does not act on it.
-    await ask(null)
+    await setRequest(null)
   }
   if (answer) throw new Error(answer.text)
   throw new Error(
@@ -135,10 +136,10 @@ async function awaitCondition(
 export async function backup(
   { kubectl, name, nowMs, say, waiting }: Invocation,
   type: 'full' | 'incremental',
-  called?: string,
+  backupName?: string,
 ): Promise<void> {
   await kubectl.get(CLUSTERS, name)
-  const metadata = { name: called ?? `${name}-${printMoment(nowMs).replace(/\D/g, '')}` }
+  const metadata = { name: backupName ?? `${name}-${printMoment(nowMs).replace(/\D/g, '')}` }
   await kubectl.create({ ...BACKUP, metadata, spec: { cluster: { name }, type } })
   say(`The Backup ${metadata.name} is created`)
   if (!waiting) return

@@ -64,7 +64,8 @@ export function createLogging(config: LogConfig, deps: LoggingDeps): Logging {
 class LoggingSystem implements Logging {
   readonly #deps: LoggingDeps
   readonly #startedAtMs: number
-  readonly #heartbeats = new HeartbeatFilter()
+  /** Filters the lines that each HA cycle repeats, such as `no action`. */
+  readonly #heartbeatFilter = new HeartbeatFilter()
   readonly #logs = new Map<string, Log>()
   #settings: Settings
   #writer: QueueWriter
@@ -75,9 +76,9 @@ class LoggingSystem implements Logging {
   constructor(config: LogConfig, deps: LoggingDeps) {
     this.#deps = deps
     this.#startedAtMs = deps.wallMs()
-    const made = this.#settingsFor(config)
-    if (made.kind === 'broken') throw new Error(made.reason)
-    this.#settings = made.settings
+    const built = this.#settingsFor(config)
+    if (built.kind === 'broken') throw new Error(built.reason)
+    this.#settings = built.settings
     this.#writer = this.#writerFor(deps.stderr ?? stderrSink(), config)
   }
 
@@ -106,8 +107,8 @@ class LoggingSystem implements Logging {
   }
 
   async reconfigure(config: LogConfig): Promise<ReconfigureOutcome> {
-    const made = this.#settingsFor(config)
-    if (made.kind === 'broken') return made
+    const built = this.#settingsFor(config)
+    if (built.kind === 'broken') return built
     const before = this.#settings.config
     const destination = ({ dir, mode, fileNum, fileSize }: LogConfig): string =>
       JSON.stringify(dir === null ? null : [dir, mode, fileNum, fileSize])
@@ -121,9 +122,9 @@ class LoggingSystem implements Logging {
       this.#writer = this.#writerFor(sink.sink, config)
     }
     this.#printHeldBack()
-    this.#settings = made.settings
+    this.#settings = built.settings
     this.#writer.setLimit(config.maxQueueSize)
-    for (const warning of made.warnings) this.#emit('WARNING', 'patroni.log', warning)
+    for (const warning of built.warnings) this.#emit('WARNING', 'patroni.log', warning)
     return { kind: 'ok' }
   }
 
@@ -171,10 +172,10 @@ class LoggingSystem implements Logging {
   ):
     | { readonly kind: 'ok'; readonly settings: Settings; readonly warnings: readonly string[] }
     | { readonly kind: 'broken'; readonly reason: string } {
-    const made = formatterFor(config, { pid: this.#deps.pid, startedAtMs: this.#startedAtMs })
-    if (made.kind === 'broken') return made
+    const built = formatterFor(config, { pid: this.#deps.pid, startedAtMs: this.#startedAtMs })
+    if (built.kind === 'broken') return built
     const levels = new LevelTable(config.level, config.loggers)
-    return { kind: 'ok', settings: { config, levels, formatter: made.formatter }, warnings: made.warnings }
+    return { kind: 'ok', settings: { config, levels, formatter: built.formatter }, warnings: built.warnings }
   }
 
   async #open(
@@ -198,7 +199,7 @@ class LoggingSystem implements Logging {
     if (LEVELS[level] < levels.of(name)) return
     const record = this.#record(level, name, message, trace, formatter.needsPlace ? callerPlace() : null)
     if (levels.root !== LEVELS.INFO) this.#print(record)
-    else for (const one of this.#heartbeats.pass(record, config.deduplicateHeartbeatLogs)) this.#print(one)
+    else for (const one of this.#heartbeatFilter.pass(record, config.deduplicateHeartbeatLogs)) this.#print(one)
   }
 
   /** An error with its cause: with a stack trace, or in one line (spec configuration.md 13.4). */
@@ -232,7 +233,7 @@ class LoggingSystem implements Logging {
 
   /** Prints the `Lock owner` records that the heartbeat filter is holding back. */
   #printHeldBack(): void {
-    for (const record of this.#heartbeats.release()) this.#print(record)
+    for (const record of this.#heartbeatFilter.release()) this.#print(record)
   }
 }
 

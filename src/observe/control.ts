@@ -15,9 +15,9 @@ import type { Insight, MemberReply } from '../ports/insight.ts'
 import { DCS_GAP_MS } from './record.ts'
 import { shifted, type Watch } from './watch.ts'
 
-const MEMBER = { endpoint: 'dashboard/member' } as const
+const MEMBER_REQUEST = { endpoint: 'dashboard/member' } as const
 /** An agent reports these fields about itself. They are left out here, because an observer cannot know their values for Patroni. */
-const OF_THE_AGENT = ['holds_lock', 'lease_left_ms', 'store_heard_ms_ago', 'store_silent']
+const AGENT_ONLY_FIELDS = ['holds_lock', 'lease_left_ms', 'store_heard_ms_ago', 'store_silent']
 
 export function readingControl(watch: Watch): ReadingControl {
   return {
@@ -61,14 +61,15 @@ function statusOf({ ports, view, viewAt, settings, dynamic }: Watch): MemberStat
   }
 }
 
+/** The queries behind `status` and the dashboard, answered from what the observer has read. It has no lease and does no work of its own. */
 function insightOf(watch: Watch): Insight {
   const { clock, host, server, lost, get } = watch.ports
   const cluster = () => ({ view: watch.view ?? EMPTY_VIEW, settings: watch.settings })
-  const heardMsAgo = (): number => elapsedMs(watch.viewAt, clock.now())
+  const dcsReadMsAgo = (): number => elapsedMs(watch.viewAt, clock.now())
   return {
     view: () => watch.view,
-    storeHeardMsAgo: heardMsAgo,
-    isStoreSilent: () => heardMsAgo() > DCS_GAP_MS,
+    storeHeardMsAgo: dcsReadMsAgo,
+    isStoreSilent: () => dcsReadMsAgo() > DCS_GAP_MS,
     lostMembers: () => lost.list(clock.now(), watch.settings),
     leaseLeftMs: () => 0,
     isServerSuspended: () => false,
@@ -80,11 +81,13 @@ function insightOf(watch: Watch): Insight {
     commitSettings: (signal) => server.commitSettings(signal),
     async ask(apiUrl, { method, ...request }, budget) {
       if (method !== 'GET') return { kind: 'silent', reason: 'an observer only reads' }
-      return request.endpoint === MEMBER.endpoint ? memberReply(watch, apiUrl, budget) : get(apiUrl, request, budget)
+      return request.endpoint === MEMBER_REQUEST.endpoint
+        ? memberReply(watch, apiUrl, budget)
+        : get(apiUrl, request, budget)
     },
     async serverRole(name, budget) {
       const apiUrl = memberNamed(cluster().view, name)?.data.apiUrl
-      const inRecovery = apiUrl ? readReport(documentOf(await get(apiUrl, MEMBER, budget)))?.inRecovery : null
+      const inRecovery = apiUrl ? readReport(documentOf(await get(apiUrl, MEMBER_REQUEST, budget)))?.inRecovery : null
       return inRecovery === true ? 'standby' : inRecovery === false ? 'primary' : 'unknown'
     },
     successors: (leader, documents) =>
@@ -103,13 +106,13 @@ function insightOf(watch: Watch): Insight {
  */
 async function memberReply({ ports }: Watch, apiUrl: string, budget: Budget): Promise<MemberReply> {
   const [ofPatroni, ofObserver] = await Promise.all([
-    ports.get(shifted(apiUrl, -ports.portOffset), MEMBER, budget),
-    ports.get(apiUrl, MEMBER, budget),
+    ports.get(shifted(apiUrl, -ports.portOffset), MEMBER_REQUEST, budget),
+    ports.get(apiUrl, MEMBER_REQUEST, budget),
   ])
   const status = documentOf(ofPatroni)
   const { dashboard, problems = [] } = documentOf(ofObserver) ?? {}
   if (!status || !isObject(dashboard)) return ofPatroni
-  const details = Object.fromEntries(Object.entries(dashboard).filter(([key]) => !OF_THE_AGENT.includes(key)))
+  const details = Object.fromEntries(Object.entries(dashboard).filter(([key]) => !AGENT_ONLY_FIELDS.includes(key)))
   return { kind: 'answered', status: 200, body: JSON.stringify({ dashboard: details, problems, ...status }) }
 }
 

@@ -29,13 +29,13 @@ const NO_SUCH_COMMAND = '[048]'
 /** Makes pgBackRest archive a file that PostgreSQL has not marked as ready. */
 export const PUSH_NOW = ['--no-archive-async', '--reset-archive-push-queue-max', 'archive-push'] as const
 
-interface Call {
+interface PgBackRestCall {
   readonly words: readonly string[]
   readonly stanza: string
 }
 
 /** @returns `null` if the command is more than a plain call of pgBackRest, because a trial might then reach another repository */
-export function pgBackRestCall(archiveCommand: string): Call | null {
+export function pgBackRestCall(archiveCommand: string): PgBackRestCall | null {
   const [program = '', ...rest] = archiveCommand.trim().split(/\s+/)
   const options = rest.filter((word) => OPTION.test(word))
   const stanza = options.find((word) => word.startsWith('--stanza='))?.slice('--stanza='.length)
@@ -57,8 +57,8 @@ export async function tryArchive(
 ): Promise<string | null> {
   // In the container image, the command may begin with a script that keeps a copied cluster from archiving. Its refusal is then the error.
   const guard = ARCHIVE_GUARD.exec(archiveCommand)?.[1]
-  const admitted = guard === undefined ? null : await runTool(['sh', guard], { limitMs: STEP_MS, signal })
-  if (admitted?.kind === 'failed') return signal.aborted ? null : admitted.reason
+  const guardOutcome = guard === undefined ? null : await runTool(['sh', guard], { limitMs: STEP_MS, signal })
+  if (guardOutcome?.kind === 'failed') return signal.aborted ? null : guardOutcome.reason
   const command = archiveCommand.replace(ARCHIVE_GUARD, '')
   const failure = (what: string, reason: string): string | null =>
     USAGE_ERROR.test(reason) || signal.aborted ? null : `in a test ${what}: ${reason}`

@@ -76,19 +76,19 @@ export async function lockDataDirectory(
 }
 
 async function tryLock(descriptor: number): Promise<boolean> {
-  const own = `${readFileSync('/proc/sys/kernel/random/boot_id', 'utf8').trim()} ${readlinkSync('/proc/self/ns/pid')}\n`
+  const ownNamespace = `${readFileSync('/proc/sys/kernel/random/boot_id', 'utf8').trim()} ${readlinkSync('/proc/self/ns/pid')}\n`
   if (await flock(descriptor, '-x')) {
-    writeSync(descriptor, own, 0)
-    ftruncateSync(descriptor, own.length)
+    writeSync(descriptor, ownNamespace, 0)
+    ftruncateSync(descriptor, ownNamespace.length)
   }
-  if (holder(descriptor) !== own || !(await flock(descriptor, '-s'))) return false
+  if (readHolderNamespace(descriptor) !== ownNamespace || !(await flock(descriptor, '-s'))) return false
   // Another namespace may have taken the lock before this process got its shared flock.
-  if (holder(descriptor) === own) return true
+  if (readHolderNamespace(descriptor) === ownNamespace) return true
   await flock(descriptor, '-u')
   return false
 }
 
-function holder(descriptor: number): string {
+function readHolderNamespace(descriptor: number): string {
   const buffer = Buffer.alloc(HOLDER_MAX)
   return buffer.toString('utf8', 0, readSync(descriptor, buffer, 0, HOLDER_MAX, 0))
 }
@@ -97,14 +97,14 @@ function holder(descriptor: number): string {
 function flock(descriptor: number, operation: '-x' | '-s' | '-u'): Promise<boolean> {
   return new Promise((resolve, reject) => {
     const child = spawn('flock', ['-n', operation, '3'], { stdio: ['ignore', 'ignore', 'pipe', descriptor] })
-    let said = ''
+    let stderr = ''
     child.stderr?.on('data', (chunk: Buffer) => {
-      said += chunk.toString()
+      stderr += chunk.toString()
     })
     child.once('error', reject)
     child.once('close', (code) => {
-      if (code === 0 || (code === CONFLICT && said === '')) resolve(code === 0)
-      else reject(new Error(said.trim() || `flock ended with code ${code}`))
+      if (code === 0 || (code === CONFLICT && stderr === '')) resolve(code === 0)
+      else reject(new Error(stderr.trim() || `flock ended with code ${code}`))
     })
   })
 }

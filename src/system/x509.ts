@@ -103,29 +103,29 @@ export function certify(
 
 /** Verifiers find the issuer by its subject and key identifier, so both are copied byte for byte from the CA's certificate. */
 function issuerOf(certificate: string): { readonly subject: Buffer; readonly identifier: Buffer | null } {
-  const [signed] = partsOf(new X509Certificate(certificate).raw)
-  const fields = partsOf(signed).filter((field) => field[0] !== TAG.version)
-  const [extensions] = partsOf(fields.find((field) => field[0] === TAG.extensions))
-  const found = partsOf(extensions)
-    .map(partsOf)
+  const [signed] = childrenOf(new X509Certificate(certificate).raw)
+  const fields = childrenOf(signed).filter((field) => field[0] !== TAG.version)
+  const [extensions] = childrenOf(fields.find((field) => field[0] === TAG.extensions))
+  const found = childrenOf(extensions)
+    .map(childrenOf)
     .find(([name]) => name?.equals(oid('subjectKeyIdentifier')))
-  const [identifier] = partsOf(found?.at(-1))
+  const [identifier] = childrenOf(found?.at(-1))
   // Before the subject come the serial number, the algorithm, the issuer and the validity.
-  return { subject: fields[4] ?? Buffer.of(), identifier: identifier ? split(identifier).value : null }
+  return { subject: fields[4] ?? Buffer.of(), identifier: identifier ? readElement(identifier).value : null }
 }
 
 /** Splits a DER element into its children. It checks nothing, because OpenSSL has already accepted the element. */
-function partsOf(element: Buffer | undefined): readonly Buffer[] {
+function childrenOf(element: Buffer | undefined): readonly Buffer[] {
   const parts: Buffer[] = []
-  for (let rest = element ? split(element).value : Buffer.of(); rest.length > 0; ) {
-    const { end } = split(rest)
+  for (let rest = element ? readElement(element).value : Buffer.of(); rest.length > 0; ) {
+    const { end } = readElement(rest)
     parts.push(rest.subarray(0, end))
     rest = rest.subarray(end)
   }
   return parts
 }
 
-function split(bytes: Buffer): { readonly value: Buffer; readonly end: number } {
+function readElement(bytes: Buffer): { readonly value: Buffer; readonly end: number } {
   const first = bytes.readUInt8(1)
   const count = first < 0x80 ? 0 : first - 0x80
   const end = 2 + count + (count === 0 ? first : bytes.readUIntBE(2, count))

@@ -68,40 +68,42 @@ function refusals({ server, data, file, cluster, joins, agentRuns }: Facts): rea
     const primary = server.primary === null ? '' : ` of ${server.primary}`
     return [`This server is a standby${primary}. Adopt its primary first, then this one with --join`]
   }
-  const found: string[] = []
+  const messages: string[] = []
   if (server && dataDir !== server.dataDir)
-    found.push(
+    messages.push(
       `${path} is for the data in ${dataDir}, not for ${server.dataDir}: move the file away, or name another one by --config`,
     )
   if (server?.running.settings.some(({ name, value }) => name === 'listen_addresses' && value === ''))
-    found.push('This server listens at no address, and the agent needs one: set listen_addresses to localhost first')
-  if (joins && cluster) found.push(...refusalsToJoin(server, cluster, textForm(document['name'] ?? '')))
+    messages.push('This server listens at no address, and the agent needs one: set listen_addresses to localhost first')
+  if (joins && cluster) messages.push(...refusalsToJoin(server, cluster, textForm(document['name'] ?? '')))
   const known = cluster?.systemIdentifier ?? null
   if (!joins && server && known !== null && known !== server.systemIdentifier)
-    found.push(`The DCS has another cluster that is called ${textForm(document['scope'] ?? '')}: choose another name`)
-  return found
+    messages.push(
+      `The DCS has another cluster that is called ${textForm(document['scope'] ?? '')}: choose another name`,
+    )
+  return messages
 }
 
 function refusalsToJoin(server: FoundServer | null, cluster: FoundCluster, name: string): readonly string[] {
   const { systemIdentifier, leader, leaderSilence: connectionError, members } = cluster
   if (!leader) return ['The cluster has no leader now: see matriarchctl list on a member']
-  const found: string[] = []
+  const messages: string[] = []
   if (connectionError !== null)
-    found.push(
+    messages.push(
       `PostgreSQL of the leader ${leader.name} cannot be reached at ${leader.host}:${leader.port} (${connectionError}). Perhaps it listens at localhost only until it is restarted: matriarchctl list says so on ${leader.name}`,
     )
   if (members.some((member) => member.name === name))
-    found.push(`The cluster has a member ${name} already: give this one another name by --name`)
-  if (!server) return found
+    messages.push(`The cluster has a member ${name} already: give this one another name by --name`)
+  if (!server) return messages
   const isSame = server.systemIdentifier === systemIdentifier
-  if (isFreshInstall(server)) return found
+  if (isFreshInstall(server)) return messages
   if (isSame && !server.isStandby)
-    found.push('This server has the data of the cluster, but is a primary of its own: make it a standby first')
+    messages.push('This server has the data of the cluster, but is a primary of its own: make it a standby first')
   if (!isSame)
-    found.push(
+    messages.push(
       `This host has another database, in ${server.dataDir}: save what you need, remove that cluster, and come back`,
     )
-  return found
+  return messages
 }
 
 /**
@@ -151,8 +153,8 @@ function accessSteps({ file }: Facts, server: FoundServer, network: string): rea
 /** An adopted standby gets a slot under its member name, so its former slot would retain WAL for ever. That one is dropped once it is inactive. */
 function oldSlot({ server, file, hasService, agentRuns }: Facts): readonly Step[] {
   const slot = server?.ownSlot ?? null
-  const isOwn = slot === slotName(textForm(file.document['name'] ?? ''))
-  return slot === null || isOwn || !hasService || agentRuns ? [] : [{ kind: 'drop slot', slot }]
+  const hasMemberName = slot === slotName(textForm(file.document['name'] ?? ''))
+  return slot === null || hasMemberName || !hasService || agentRuns ? [] : [{ kind: 'drop slot', slot }]
 }
 
 /** Lists the changes that need a restart of PostgreSQL. All others take effect at once. */
@@ -175,34 +177,34 @@ function hadSlots(document: JsonObject): boolean {
 
 function notes(facts: Facts): readonly string[] {
   const { server, agentRuns, cluster, file, hasService } = facts
-  const found: string[] = []
+  const messages: string[] = []
   if (!hasService && !agentRuns)
-    found.push(
+    messages.push(
       `Nothing here can start the agent. Start it as the owner of the data directory: matriarch ${file.path}. And see to it that nothing else starts or stops this PostgreSQL`,
     )
   // `adopt` drops the standby's old slot only in an uninterrupted run that starts the agent itself. A later run cannot find out the slot's name,
   // because by then the agent has given the standby another slot.
   if (server?.isStandby && hadSlots(file.document) && (agentRuns || !hasService))
-    found.push(
+    messages.push(
       'A replication slot that this standby had before its adoption may be left on the leader, and fill its disk. When the agent runs, check there: SELECT slot_name FROM pg_replication_slots WHERE NOT active',
     )
-  if (!server || agentRuns || makesRoom(facts)) return found
+  if (!server || agentRuns || makesRoom(facts)) return messages
   if (!server.isStandby && server.standbys.length > 0)
-    found.push(`Standbys go on as they are: ${server.standbys.join(', ')}. Adopt them next`)
+    messages.push(`Standbys go on as they are: ${server.standbys.join(', ')}. Adopt them next`)
   if (!server.isStandby && !managesAccess(server))
-    found.push(
+    messages.push(
       `${server.hbaFile} stays yours: keep its rules the same on all hosts, or clients cannot connect after a failover`,
     )
   if (!server.isStandby && at(file.document, 'bootstrap', 'dcs')['synchronous_mode'] !== undefined)
-    found.push(
+    messages.push(
       'synchronous_standby_names becomes synchronous_mode. Until a standby has joined, no commit waits for one',
     )
   const logical = server.slots.filter(({ type }) => type === 'logical').map(({ name }) => name)
   if (logical.length > 0)
-    found.push(`Logical slots are left alone, and do not move to another host at a failover: ${logical.join(', ')}`)
+    messages.push(`Logical slots are left alone, and do not move to another host at a failover: ${logical.join(', ')}`)
   if (server.configFile !== join(server.dataDir, 'postgresql.conf') && !server.mayWriteConfiguration)
-    found.push(`The agent cannot write ${server.configFile}: settings that you change count after the next restart`)
+    messages.push(`The agent cannot write ${server.configFile}: settings that you change count after the next restart`)
   if (cluster && cluster.voters.length === 1)
-    found.push('With two hosts the loss of either stops the primary: add a third one soon')
-  return found
+    messages.push('With two hosts the loss of either stops the primary: add a third one soon')
+  return messages
 }

@@ -50,7 +50,7 @@ interface Snapshot {
 
 const NOTHING: Snapshot = { uses: [], trusted: [], texts: new Map() }
 
-const isOfPostgres = ({ setting }: CertificateUse): boolean => setting === POSTGRES_SETTING
+const isPostgresCertificate = ({ setting }: CertificateUse): boolean => setting === POSTGRES_SETTING
 
 async function snapshotOf(uses: readonly CertificateUse[], trusted: readonly TrustFile[]): Promise<Snapshot> {
   const texts = new Map(await readCertificateFiles(uses, readText))
@@ -62,21 +62,22 @@ async function snapshotOf(uses: readonly CertificateUse[], trusted: readonly Tru
 }
 
 /**
- * Reports TLS certificates that expire soon or cannot be used, and replaces this host's certificate files on request. Checks the certificates
- * as they were at the last reload, because a renewed file does not help until a server has loaded it. PostgreSQL is asked for its own, which
- * any of its configuration files may name.
+ * Reports TLS certificates that expire soon or cannot be used, and replaces this host's certificate files on request. It checks the files as they
+ * were at the last reload, because a renewed file does not help until a server has loaded it. The paths of PostgreSQL's certificates are queried from
+ * the server, because any of its configuration files may set them.
  */
 export class CertificateKeeper implements CertificateApi {
+  /** The earliest expiry date in each file. */
   expiries: ReadonlyMap<string, number> = new Map()
   readonly #parts: Parts
   /** The files that the agent's configuration names, as they were at the last reload. */
-  #loaded = NOTHING
+  #configuredFiles = NOTHING
   /**
-   * The files that PostgreSQL itself names. It is `null` until the server has been asked. `load` names the start or reload that it describes.
+   * The files that PostgreSQL's settings name; `null` until the server has been asked. `load` is the value of `#serverConfigVersion()` at that time.
    */
-  #ofServer: (Snapshot & { readonly load: string }) | null = null
+  #serverFiles: (Snapshot & { readonly load: string }) | null = null
   /** The files that need no reload, and so are read again for each check. */
-  #ofClients = NOTHING
+  #clientFiles = NOTHING
   readonly #changes = new Mutex()
 
   constructor(parts: Parts) {
@@ -95,27 +96,27 @@ export class CertificateKeeper implements CertificateApi {
       trusted.filter(({ needsReload }) => needsReload),
     )
     await reloadServers()
-    this.#loaded = loaded
+    this.#configuredFiles = loaded
     // If the agent's configuration names PostgreSQL's certificate, that is more recent than the server's last answer.
-    if (loaded.uses.some(isOfPostgres)) this.#ofServer = null
+    if (loaded.uses.some(isPostgresCertificate)) this.#serverFiles = null
     await this.#readClientFiles()
-    this.#judge()
+    this.#reportProblems()
   }
 
-  readonly job: Job = { key: () => this.#serverLoad() ?? 'no server', run: (signal) => this.#check(signal) }
+  readonly job: Job = { key: () => this.#serverConfigVersion() ?? 'no server', run: (signal) => this.#check(signal) }
 
   /** Returns a value that changes with each start or reload of PostgreSQL, or `null` if the server cannot be asked. */
-  #serverLoad(): string | null {
+  #serverConfigVersion(): string | null {
     const { postgres, sql } = this.#parts.server
     if (postgres.state !== 'running' || !sql.heartbeat.isOpen) return null
     return `${postgres.current()?.pid} ${sql.lastObserved?.configurationLoadedAt}`
   }
 
   async #check(signal: AbortSignal): Promise<TaskOutcome> {
-    const load = this.#serverLoad()
-    if (load !== null && load !== this.#ofServer?.load) await this.#askServer(load, signal)
+    const load = this.#serverConfigVersion()
+    if (load !== null && load !== this.#serverFiles?.load) await this.#askServer(load, signal)
     await this.#readClientFiles()
-    this.#judge()
+    this.#reportProblems()
     return {}
   }
 
@@ -127,23 +128,26 @@ export class CertificateKeeper implements CertificateApi {
     const authority = flagAt(parameters, ['ssl']) ? textAt(parameters, ['ssl_ca_file']) : ''
     const file = resolve(textAt(section, ['data_dir']), authority)
     const trusted = authority === '' ? [] : [{ setting: 'ssl_ca_file', file, isAuthority: true, needsReload: true }]
-    this.#ofServer = {
+    this.#serverFiles = {
       ...(await snapshotOf(certificateUses({ postgresql: { ...section, parameters } }), trusted)),
       load,
     }
   }
 
   async #readClientFiles(): Promise<void> {
-    this.#ofClients = await snapshotOf(
+    this.#clientFiles = await snapshotOf(
       [],
       trustFiles(this.#parts.document()).filter(({ needsReload }) => !needsReload),
     )
   }
 
-  #judge(): void {
+  #reportProblems(): void {
     const { clock, problems, log } = this.#parts
-    const own = { ...this.#loaded, uses: this.#loaded.uses.filter((use) => !(this.#ofServer && isOfPostgres(use))) }
-    const verdicts = [own, this.#ofServer ?? NOTHING, this.#ofClients].flatMap(
+    const own = {
+      ...this.#configuredFiles,
+      uses: this.#configuredFiles.uses.filter((use) => !(this.#serverFiles && isPostgresCertificate(use))),
+    }
+    const verdicts = [own, this.#serverFiles ?? NOTHING, this.#clientFiles].flatMap(
       ({ uses, trusted, texts }): readonly CertificateVerdict[] => [
         judgeCertificates(uses, texts, clock.wallMs()),
         judgeTrustFiles(trusted, texts, clock.wallMs()),
@@ -151,7 +155,7 @@ export class CertificateKeeper implements CertificateApi {
     )
     // Of several dates for one file, the earliest comes last and stays in the map.
     this.expiries = new Map(verdicts.flatMap(({ expiries }) => [...expiries]).sort(([, a], [, b]) => b - a))
-    problems.report('ca_rotation_unfinished', unfinishedRotation(this.#parts.document(), this.#loaded.texts))
+    problems.report('ca_rotation_unfinished', unfinishedRotation(this.#parts.document(), this.#configuredFiles.texts))
     const messagesOf = (wanted: string): readonly string[] =>
       verdicts.flatMap(({ findings }) => findings.flatMap(({ kind, message }) => (kind === wanted ? [message] : [])))
     const errors = messagesOf('error')
@@ -184,7 +188,7 @@ export class CertificateKeeper implements CertificateApi {
     const isLoaded = await pollUntil(
       clock,
       { everyMs: POLL_MS, signal },
-      () => this.#loaded.texts.get(path) === written,
+      () => this.#configuredFiles.texts.get(path) === written,
     )
     return isLoaded ? null : `${path} is replaced, but the agent has not reloaded it yet; see its log`
   }

@@ -10,17 +10,17 @@ type Scope = Pick<Ha, 'memory' | 'sql' | 'journal'>
  * the commits that the new primary lacks were made with synchronous replication.
  */
 export class CommitWaits {
-  #noted: { readonly timeline: number; readonly doWait: boolean } | null = null
+  #lastJournalled: { readonly timeline: number; readonly doWait: boolean } | null = null
 
   async note(ha: Scope, seen: Pick<Observation, 'inRecovery' | 'timeline'> | null, signal: AbortSignal): Promise<void> {
     const { settings, store } = ha.memory
     const isOff = syncMode(settings) === 'off'
-    if (!seen || seen.inRecovery || !store.view || (isOff && !this.#noted?.doWait)) return
+    if (!seen || seen.inRecovery || !store.view || (isOff && !this.#lastJournalled?.doWait)) return
     const found = await ha.sql.commitSettings?.(signal)
     if (!found) return
-    const now = { timeline: seen.timeline, doWait: !isOff && doCommitsWait(found, { view: store.view, settings }) }
-    if (now.timeline === this.#noted?.timeline && now.doWait === this.#noted.doWait) return
-    this.#noted = now
-    saw(ha, 'commits wait for a standby', now)
+    const current = { timeline: seen.timeline, doWait: !isOff && doCommitsWait(found, { view: store.view, settings }) }
+    if (current.timeline === this.#lastJournalled?.timeline && current.doWait === this.#lastJournalled.doWait) return
+    this.#lastJournalled = current
+    saw(ha, 'commits wait for a standby', current)
   }
 }

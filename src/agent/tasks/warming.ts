@@ -71,8 +71,11 @@ interface Round {
 }
 
 /**
- * Implements `warm_standbys`. It runs beside the HA cycle, and neither the cycle nor a shutdown ever waits for it. Without it a standby caches only
- * what replay and its own readers touch, and has to read the rest after its promotion, which is slow on a cloud volume.
+ * Implements `warm_standbys`. Without it a standby caches only what replay and its own readers touch, and has to read the rest after its promotion,
+ * which is slow on a cloud volume.
+ * The primary lists its hot blocks, those in its `shared_buffers`. In each round, a standby that may be promoted fetches that list and reads the
+ * blocks into the page cache. A top-up is an extra, faster round just before a switchover, which also fills `shared_buffers`. Neither the HA cycle
+ * nor a shutdown ever waits for a round.
  */
 export class Warming implements WarmingApi {
   readonly #parts: Parts
@@ -82,6 +85,7 @@ export class Warming implements WarmingApi {
   #leader: string | null = null
   #round: Round | null = null
   #failure: string | null = null
+  /** The last value of `BLOCKS_READ`, and when it last grew by more than `FEW_READS`. */
   #reads: { readonly blocks: number; readonly manyAt: Instant | null } | null = null
 
   constructor(parts: Parts) {
@@ -105,35 +109,32 @@ export class Warming implements WarmingApi {
 
   async topUp(): Promise<void> {
     const { clock, signal } = this.#parts
-    this.#follow()
+    this.#trackLeader()
     if (this.#leader === null) return
-    const { stop, ended } = this.#round?.isTopUp ? this.#round : this.#begin(true)
+    const { stop, ended } = this.#round?.isTopUp ? this.#round : this.#beginRound(true)
     const ends = [ended, aborted(stop.signal)]
     await withBudget(clock, TOP_UP_MS, signal, (budget) => Promise.race([...ends, aborted(budget.signal)]))
     stop.abort()
   }
 
-  /**
-   * Runs the regular rounds of warming. A round that collides with a top-up (the extra round before a switchover) is repeated after the next
-   * cycle.
-   */
+  /** Runs the regular rounds of warming. A round that collides with a top-up is repeated after the next cycle. */
   readonly job: Job = {
     key: () => {
       const { clock, facts } = this.#parts
-      this.#follow()
+      this.#trackLeader()
       if (this.#leader !== null && isSwitchoverNear(facts(), clock.wallMs())) void this.topUp()
       return this.#leader
     },
     run: async () => {
-      const isComplete = !this.#round && (await this.#begin(false).ended)
+      const isComplete = !this.#round && (await this.#beginRound(false).ended)
       return { nextMs: isComplete ? Math.max(TASKS.warming.everyMs, COST_FACTOR * this.#cache.spentMs) : 0 }
     },
   }
 
-  #follow(): void {
+  #trackLeader(): void {
     const facts = this.#parts.facts()
     if (facts.role !== 'primary' || !facts.settings.warmsStandbys) this.#buffers.forget()
-    const leader = sourceOf(facts)?.name ?? null
+    const leader = leaderToWarmFrom(facts)?.name ?? null
     if (leader === this.#leader) return
     this.#leader = leader
     this.#round?.stop.abort()
@@ -143,13 +144,13 @@ export class Warming implements WarmingApi {
   }
 
   /** A round starts when the previous one has ended, so that a hung disk holds one thread at most. */
-  #begin(isTopUp: boolean): Round {
+  #beginRound(isTopUp: boolean): Round {
     const before = this.#round
     before?.stop.abort()
     const stop = new AbortController()
     const run = async (): Promise<boolean> => {
       await before?.ended
-      await this.#load(isTopUp, stop.signal).catch((error: unknown) => {
+      await this.#runRound(isTopUp, stop.signal).catch((error: unknown) => {
         if (!stop.signal.aborted) this.#failure = errorText(error)
       })
       const isComplete = !stop.signal.aborted
@@ -161,13 +162,13 @@ export class Warming implements WarmingApi {
     return this.#round
   }
 
-  async #load(isTopUp: boolean, signal: AbortSignal): Promise<void> {
+  async #runRound(isTopUp: boolean, signal: AbortSignal): Promise<void> {
     const { facts, room = (use) => cacheRoom(readKernelFile, use) } = this.#parts
-    const [source, cache] = [sourceOf(facts()), this.#cache]
+    const [source, cache] = [leaderToWarmFrom(facts()), this.#cache]
     const goesOn = (): boolean =>
-      !signal.aborted && !this.#parts.signal.aborted && sourceOf(facts())?.name === source?.name
+      !signal.aborted && !this.#parts.signal.aborted && leaderToWarmFrom(facts())?.name === source?.name
     if (!source || !goesOn()) return
-    const hot = await this.#fetch(source, isTopUp, signal)
+    const hot = await this.#fetchHotBlocks(source, isTopUp, signal)
     if (!goesOn()) return
     this.#failure = typeof hot === 'string' ? hot : null
     if (typeof hot === 'string') return
@@ -201,7 +202,7 @@ export class Warming implements WarmingApi {
   }
 
   /** Returns the leader's hot blocks, or the reason why there is no list. */
-  async #fetch({ name, apiUrl }: Source, isUrgent: boolean, signal: AbortSignal): Promise<HotBlocks | string> {
+  async #fetchHotBlocks({ name, apiUrl }: Source, isUrgent: boolean, signal: AbortSignal): Promise<HotBlocks | string> {
     const { ask, clock } = this.#parts
     const endpoint = isUrgent ? 'warm?urgent=true' : 'warm'
     const reply = await withBudget(clock, LIST_LIMIT_MS, signal, (budget) =>
@@ -234,7 +235,7 @@ interface Source {
 }
 
 /** Returns the leader whose hot blocks this member should load, or `null` if it is not to be warmed now. */
-function sourceOf({ name, settings, view, role }: WarmingFacts): Source | null {
+function leaderToWarmFrom({ name, settings, view, role }: WarmingFacts): Source | null {
   const leader = settings.warmsStandbys && role === 'candidate' && view ? leaderMember(view) : null
   return leader?.data.apiUrl && leader.name !== name ? { name: leader.name, apiUrl: leader.data.apiUrl } : null
 }

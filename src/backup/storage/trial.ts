@@ -58,25 +58,28 @@ export async function tryRepository(
     if (refusal !== null) return refusal
     if (stanzaIs === 'required')
       return read.repository.database ? null : `${locationOf(storage)} ${NOT_SHARED}: it has no stanza ${stanza} here`
-    const abandoned = await whyAbandoned(tool, read.repository, trial, signal)
+    const abandoned = await whyArchiveHasAbandonedWal(tool, read.repository, trial, signal)
     if (abandoned !== null) return abandoned
+    // A clone or a standby cluster has its source's system identifier, and could archive into its source's repository. So such a copy (the claimant)
+    // must be listed in the repository as a writer, which is checked and done here.
     const claimant = await readClaimant(source.dataDir, {})
-    const attempt = new RepositoryClaim(() => performance.now())
+    const ownership = new RepositoryClaim(() => performance.now())
     const given = { repository: read.repository, takeOverMs: null, nowMs: Date.now() }
-    const claim = claimant && (await attempt.examine(tool, { ...given, ...claimant }, signal))
+    const claim = claimant && (await ownership.examine(tool, { ...given, ...claimant }, signal))
     if (claim?.kind === 'refused') return `${locationOf(storage)}: ${claim.reason}`
     if (stanzaIs === 'optional') return null
     const made = await tool.createStanza?.(source, signal)
     if (made?.kind === 'failed') return `pgBackRest cannot create the stanza ${stanza}: ${made.reason}`
-    return claimant && claim?.kind !== 'listed' ? attempt.enter(tool, claimant.mark.id, signal) : null
+    return claimant && claim?.kind !== 'listed' ? ownership.enter(tool, claimant.mark.id, signal) : null
   }).catch((error: Error) => `the agent cannot write into ${dirname(file)} (see --config-dir): ${error.message}`)
   return failure && secretsOf(storage).reduce((text, secret) => text.replaceAll(secret, '***'), failure)
 }
 
 async function toolObstacle(dataDir: string, signal: AbortSignal): Promise<string | null> {
-  const told = await runTool(['pgbackrest', 'version'], { limitMs: QUESTION_LIMIT_MS, signal })
-  if (told.kind === 'failed') return `pgBackRest does not run: ${told.reason}. Install the package pgbackrest`
-  const [version = '', major, minor] = /(\d+)\.(\d+)(?:\.\d+)?/.exec(told.output) ?? []
+  const versionOutput = await runTool(['pgbackrest', 'version'], { limitMs: QUESTION_LIMIT_MS, signal })
+  if (versionOutput.kind === 'failed')
+    return `pgBackRest does not run: ${versionOutput.reason}. Install the package pgbackrest`
+  const [version = '', major, minor] = /(\d+)\.(\d+)(?:\.\d+)?/.exec(versionOutput.output) ?? []
   const isRecent = Number(major) > 2 || Number(minor) >= OLDEST_MINOR
   // A new member has no data yet.
   const postgres = Number(await readFile(join(dataDir, 'PG_VERSION'), 'utf8').catch(() => ''))
@@ -94,7 +97,7 @@ function whyUnusable({ problem, database }: Repository, { storage, stanza, syste
 }
 
 /** Refuses an archive with WAL from a history that the cluster does not share, because a member could replay it in place of its own. */
-async function whyAbandoned(
+async function whyArchiveHasAbandonedWal(
   tool: BackupTool,
   repository: Repository,
   { storage, source, timeline }: Trial,
@@ -133,7 +136,7 @@ const NOT_SHARED = 'is not the same storage on every member'
  * The path of the file by which the members check that they share the backup directory. Its name depends only on the stanza and the member, so
  * that a later run replaces what a killed run has left.
  */
-function markOf({ storage, stanza }: Trial, member: string): string {
+function markerPath({ storage, stanza }: Trial, member: string): string {
   const name = createHash('sha256').update(`${stanza}/${member}`).digest('hex').slice(0, 16)
   return join(storage.path, `.matriarch-setup-${name}`)
 }
@@ -148,24 +151,25 @@ export async function leaveMark(trial: Trial, member: string): Promise<string | 
   try {
     const [folder, dataDir] = [await realpath(storage.path), await realpath(source.dataDir)]
     if (`${folder}/`.startsWith(`${dataDir}/`)) return `${storage.path} is inside the data directory`
-    await putFile(markOf(trial, member), storageId(storage), 0o640)
+    await putFile(markerPath(trial, member), storageId(storage), 0o640)
     return null
   } catch (error) {
     return `${storage.path}: expected a directory that the agent's user can write to: ${(error as Error).message}`
   }
 }
 
+/** Checks that the file which each of these members has written into the backup directory can be read here. */
 export async function findMarks(trial: Trial, members: readonly string[]): Promise<string | null> {
   const { storage } = trial
   const missing: string[] = []
   for (const member of storage.s3 ? [] : members)
-    if ((await readFile(markOf(trial, member), 'utf8').catch(() => '')) !== storageId(storage)) missing.push(member)
+    if ((await readFile(markerPath(trial, member), 'utf8').catch(() => '')) !== storageId(storage)) missing.push(member)
   return missing.length === 0
     ? null
     : `${storage.path} ${NOT_SHARED}: a file written by ${missing.join(', ')} cannot be read here. Mount one shared file system there, or use S3`
 }
 
 export async function removeMark(trial: Trial, member: string): Promise<null> {
-  if (!trial.storage.s3) await rm(markOf(trial, member), { force: true })
+  if (!trial.storage.s3) await rm(markerPath(trial, member), { force: true })
   return null
 }

@@ -1,3 +1,5 @@
+// Prints and parses configuration values. Booleans, numbers and units are parsed by PostgreSQL's rules, and values are printed as in Patroni's logs.
+
 import type { Json } from './json.ts'
 
 /** Prints a value as Python does, which operators know from Patroni's logs: `True`, `False`, `None` (spec configuration.md 1.2). */
@@ -87,6 +89,7 @@ export function roundHalfEven(value: number): number {
 
 const FLOAT = /^[-+]?[0-9]*\.?[0-9]+(?:[eE][-+]?[0-9]+)?/
 
+/** Reads a hexadecimal, octal or decimal integer from the start of the text. One with a fraction or an exponent is read as a real number. */
 function scanInteger(text: string): { readonly value: number; readonly rest: string } | undefined {
   const sign = text.startsWith('-') ? -1 : 1
   const hex = /^[-+]?0x([0-9a-fA-F]+)/.exec(text)
@@ -106,6 +109,7 @@ function scanReal(text: string): { readonly value: number; readonly rest: string
   return match ? { value: Number(match[0]), rest: text.slice(match[0].length) } : undefined
 }
 
+/** Converts between units. As in PostgreSQL, a fractional value is first rounded to a multiple of the next smaller unit. */
 function convert(value: number, from: string, to: string): number | undefined {
   const base = baseUnit(to)
   const table = base && unitTable(base.unit)

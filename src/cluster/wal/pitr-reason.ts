@@ -1,4 +1,7 @@
-/* How a history file shows that a timeline began with a PITR. */
+/**
+ * Each line of a timeline history file ends with the reason for the switch. This file reads from that reason whether the timeline began with a
+ * point-in-time recovery (PITR) instead of a failover, and when the restored data went into service.
+ */
 import { epochMs, parseTimestamp, printTimestamp, utcTimestamp } from '../text/timestamp.ts'
 
 /** PostgreSQL records where a recovery stopped, but not when. Matriarch appends this phrase and the time to the reason in the history file. */
@@ -16,8 +19,8 @@ export function withInService(history: string, nowMs: number): string {
  * @returns `null` for a failover. For a PITR, the time of the first commit that it discarded and the time at which it took effect, if known.
  */
 export function readPitr(reason: string): { readonly forkMs: number | null; readonly sinceMs: number | null } | null {
-  const [own = '', since] = reason.split(IN_SERVICE)
-  const found = STOPPED_AT_TARGET.exec(own)
+  const [postgresReason = '', since] = reason.split(IN_SERVICE)
+  const found = STOPPED_AT_TARGET.exec(postgresReason)
   const ms = (text = ''): number | null => {
     const at = parseTimestamp(text)
     return at && epochMs(at)

@@ -12,6 +12,7 @@ export type Change =
   | 'reload'
   /** PostgreSQL must be restarted with `matriarchctl restart`. */
   | 'PostgreSQL'
+  /** The agent must be restarted. */
   | 'agent'
   /** The key is read only while a new cluster is created. */
   | 'new cluster'
@@ -68,9 +69,9 @@ interface KeyOptions extends Partial<Rule> {
   readonly env?: VariableType | null
 }
 
-type Rows = Readonly<Record<string, string | readonly [meaning: string, note: KeyOptions]>>
+type Rows = Readonly<Record<string, string | readonly [meaning: string, options: KeyOptions]>>
 
-/** Like `section`, but each key has an environment variable unless its note says otherwise. */
+/** Like `section`, but each key has an environment variable unless its options say otherwise. */
 export function sectionWithVariables(path: string, change: Change, keys: Rows): readonly Key[] {
   return section(path, change, keys, true)
 }
@@ -78,20 +79,20 @@ export function sectionWithVariables(path: string, change: Change, keys: Rows): 
 /** Builds the keys below `path`, which is empty for the top level of the file. */
 export function section(path: string, change: Change, keys: Rows, hasVariables = false): readonly Key[] {
   return Object.entries(keys).map(([name, entry]) => {
-    const [meaning, note] = typeof entry === 'string' ? [entry, {}] : entry
-    const { mandatory = false, always = false } = note
-    const schema = note.schema ?? (note.type ? TYPES[note.type] : null)
-    const check = note.check ?? (schema ? null : checkOfType(note.default))
+    const [meaning, options] = typeof entry === 'string' ? [entry, {}] : entry
+    const { mandatory = false, always = false } = options
+    const schema = options.schema ?? (options.type ? TYPES[options.type] : null)
+    const check = options.check ?? (schema ? null : checkOfType(options.default))
     const env = hasVariables ? variableType(check) : null
     return {
       path: path === '' ? name : `${path}.${name}`,
       meaning,
-      change: note.change ?? change,
-      default: note.default,
-      otherwise: note.otherwise,
+      change: options.change ?? change,
+      default: options.default,
+      otherwise: options.otherwise,
       schema,
       rule: check && { check, mandatory, always },
-      env: note.env === undefined ? env : note.env,
+      env: options.env === undefined ? env : options.env,
     }
   })
 }

@@ -51,11 +51,11 @@ const REPORTED_FIRST: Readonly<Record<string, string>> = {
 
 /** The rules for the keys of a section. A section without a checked key is not checked. */
 function rulesBelow(section: string): Record<string, Rule> {
-  const lead = section === '' ? '' : `${section}.`
-  const checked = KEYS.filter(({ path, rule }) => rule && path.startsWith(lead))
-  const names = checked.map(({ path }) => path.slice(lead.length).split('.')[0] ?? '')
+  const prefix = section === '' ? '' : `${section}.`
+  const checked = KEYS.filter(({ path, rule }) => rule && path.startsWith(prefix))
+  const names = checked.map(({ path }) => path.slice(prefix.length).split('.')[0] ?? '')
   const ordered = new Set([...(REPORTED_FIRST[section]?.split(/\s+/) ?? []), ...names])
-  return Object.fromEntries([...ordered].map((name) => [name, ruleAt(lead + name)]))
+  return Object.fromEntries([...ordered].map((name) => [name, ruleAt(prefix + name)]))
 }
 
 function ruleAt(path: string): Rule {
@@ -94,8 +94,8 @@ export function configurationSchema(): JsonObject {
 
 /** Adds a key's documentation to the schema, and its type where no check gives one. */
 function withKey(schema: JsonObject, { path, meaning, default: value, schema: own }: Key): JsonObject {
-  const told = { description: meaning, ...(value === undefined ? {} : { default: value }) }
-  return changedAt(schema, path.split('.'), (checked) => ({ ...own, ...checked, ...told }))
+  const documentation = { description: meaning, ...(value === undefined ? {} : { default: value }) }
+  return changedAt(schema, path.split('.'), (checked) => ({ ...own, ...checked, ...documentation }))
 }
 
 function changedAt(

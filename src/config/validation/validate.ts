@@ -71,15 +71,15 @@ export async function validation(request: ValidationRequest, means: ValidationMe
     ...(isWitness(local.document) ? [] : [...agentProblems(local), ...(await machineWarnings(local, means.world))]),
     ...(await certificateProblems(local, means.world)),
   ]
-  const others = found.filter(({ key }) => !issues.some(({ path }) => isSamePlace(path.join('.'), key)))
+  const others = found.filter(({ key }) => !issues.some(({ path }) => concernSameKey(path.join('.'), key)))
   const lines = [
     ...issues.map((one) => printIssue(one, local)),
     ...others.map((one) => `${one.severity === 'fatal' ? '' : 'warning: '}${printProblem(one)}`),
   ]
-  const isWrong = issues.length > 0 || others.some((one) => one.severity === 'fatal')
+  const isInvalid = issues.length > 0 || others.some((one) => one.severity === 'fatal')
   return {
-    exitCode: isWrong ? 1 : 0,
-    stdout: request.print && !isWrong ? printYaml(withBinDir(asWritten(local)), { width: 80 }) : '',
+    exitCode: isInvalid ? 1 : 0,
+    stdout: request.print && !isInvalid ? printYaml(withBinDir(asWritten(local)), { width: 80 }) : '',
     stderr: lines.map((line) => `${line}\n`).join(''),
   }
 }
@@ -106,7 +106,7 @@ async function certificateProblems(local: LocalConfiguration, world: World): Pro
   }))
 }
 
-function isSamePlace(one: string, other: string): boolean {
+function concernSameKey(one: string, other: string): boolean {
   return one === other || one.startsWith(`${other}.`) || other.startsWith(`${one}.`)
 }
 

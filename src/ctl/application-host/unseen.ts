@@ -1,4 +1,7 @@
-/** On an application's host the tool has only the file of `matriarch router`, and so no access to the DCS. Its output has to say that. */
+/**
+ * On an application's host `matriarchctl` has only the configuration file of `matriarch router`, and so no access to the DCS. Its output has to say
+ * that.
+ */
 
 import type { Session } from '../session.ts'
 

@@ -64,7 +64,7 @@ export const TIMELINE_OPTION = integer(
 )
 
 const ARCHIVE_LIMIT_MS = 70_000
-const FOLDERS: readonly ((major: string) => string)[] = [
+const PACKAGE_BIN_DIRS: readonly ((major: string) => string)[] = [
   (major) => `/usr/lib/postgresql/${major}/bin`,
   (major) => `/usr/pgsql-${major}/bin`,
 ]
@@ -101,18 +101,18 @@ export async function findOrigin(
     const advice = process.geteuid?.() === 0 ? `\n${NOT_AS_ROOT}` : hint
     throw new CtlError(`The repository cannot be read from this host: ${read.reason}${advice}`)
   }
-  const [own, found] = [group?.view.initialize, read.repository.database?.systemIdentifier]
-  const isForeign = Boolean(own && found && own !== found)
+  const [clusterIdentifier, found] = [group?.view.initialize, read.repository.database?.systemIdentifier]
+  const isForeign = Boolean(clusterIdentifier && found && clusterIdentifier !== found)
   if (isForeign && given.stanza === null && given.tool === null)
     throw new CtlError(
-      `The backups are of another database: their system identifier is ${found}, that of ${cluster} is ${own}. For a copy of them all the same: matriarchctl clone --tool ${name}`,
+      `The backups are of another database: their system identifier is ${found}, that of ${cluster} is ${clusterIdentifier}. For a copy of them all the same: matriarchctl clone --tool ${name}`,
     )
   const repository = databaseFor(read.repository, atMs, given.backup)
   // The target needs a backup from before a major upgrade or its rollback, which the repository lists as an earlier database.
-  const isEarlier = repository !== read.repository
+  const isBeforeUpgrade = repository !== read.repository
   const anyBackup = backupFor(repository, atMs, tool.stanza)
   if (typeof anyBackup === 'string') throw new CtlError(repository.backups.length === 0 ? anyBackup + hint : anyBackup)
-  if (isEarlier && !given.isClone)
+  if (isBeforeUpgrade && !given.isClone)
     throw new CtlError(
       `That target needs a backup of PostgreSQL ${repository.database?.version} from before a major upgrade or its rollback, which cannot replace the cluster's data. matriarchctl clone restores it as a separate instance`,
     )
@@ -120,10 +120,10 @@ export async function findOrigin(
   const refusal = given.isClone ? null : tooOld('The backup', repository.database?.version ?? '')
   if (refusal !== null) throw new CtlError(refusal)
   const binDir = await binDirFor(repository.database?.version ?? '', given.binDir, session)
-  const unarchived = group && !isEarlier ? await archiveNow(session, group) : null
-  const isOwn = group !== null && !isForeign && !isEarlier && tool.stanza === (plan?.stanza ?? cluster)
+  const unarchived = group && !isBeforeUpgrade ? await archiveNow(session, group) : null
+  const isOwnRepository = group !== null && !isForeign && !isBeforeUpgrade && tool.stanza === (plan?.stanza ?? cluster)
   // The leader's current timeline, which is of use only if these backups are of its database.
-  const live = (isOwn && leaderMember(group.view)?.data.timeline) || null
+  const live = (isOwnRepository && leaderMember(group.view)?.data.timeline) || null
   const histories = await withProgress(session, 'Waiting for the repository', QUESTION_LIMIT_MS, () =>
     tool.histories(repository, live, signal),
   )
@@ -134,8 +134,8 @@ export async function findOrigin(
     session.log.warning(`The cluster is on timeline ${live}, and the archive has nothing of that timeline`)
   const followed = chooseTimeline(facts, atMs, given.timeline)
   const backups = followed === null ? repository.backups : backupsLeadingTo(facts, followed)
-  const leading = backupFor({ ...repository, backups }, atMs, tool.stanza)
-  if (typeof leading === 'string')
+  const backupOnTimeline = backupFor({ ...repository, backups }, atMs, tool.stanza)
+  if (typeof backupOnTimeline === 'string')
     throw new CtlError(
       `No backup ${atMs === null ? '' : 'from before that moment '}leads to timeline ${followed}. For later moments: matriarchctl backups --make full`,
     )
@@ -146,19 +146,20 @@ export async function findOrigin(
       `${pointText(point)} may be in two histories. Choose: --timeline ${followed} for the data after the recovery that left timeline ${left}, or --timeline ${left} for those that it left behind`,
     )
   // Only a restore without any target is expected to reach the cluster's current timeline.
-  const present = atMs === null && point === null && given.timeline === null ? live : null
+  const timelineToReach = atMs === null && point === null && given.timeline === null ? live : null
   // For a backup from before a major upgrade, `dataDir` is not passed. pgBackRest would find the upgraded database in that directory, and fetch the
   // WAL of the new version.
-  const host = { binDir, dataDir: isEarlier ? null : (session.config.member?.dataDir ?? null) }
-  const reach =
+  const host = { binDir, dataDir: isBeforeUpgrade ? null : (session.config.member?.dataDir ?? null) }
+  // For a time or the newest state, the recovery window shows from which backups the archived WAL reaches the target.
+  const restorable =
     followed === null || given.outsideWindow || point !== null
       ? null
-      : await reachOf(session, { tool, repository, histories, atMs, followed, present, host })
+      : await reachOf(session, { tool, repository, histories, atMs, followed, present: timelineToReach, host })
   const backup = point
     ? backupOfPoint(backups, point, given.backup)
-    : ((reach && backupBefore(reach.backups, atMs ?? Number.POSITIVE_INFINITY)) ?? leading)
+    : ((restorable && backupBefore(restorable.backups, atMs ?? Number.POSITIVE_INFINITY)) ?? backupOnTimeline)
   return {
-    shortfall: reach?.shortfall ?? (present === null ? null : unarchived),
+    shortfall: restorable?.shortfall ?? (timelineToReach === null ? null : unarchived),
     tool,
     repository,
     backup,
@@ -218,8 +219,11 @@ export function sourceText(origin: Origin): string {
 
 /** Finds the binaries of the backup's major version, because no other version can start the restored data. */
 async function binDirFor(major: string, given: string | null, { config, signal }: Session): Promise<string> {
-  const own = config.member?.binDir ?? null
-  const folders = given === null ? [...(own === null ? [] : [own]), ...FOLDERS.map((folder) => folder(major))] : [given]
+  const configured = config.member?.binDir ?? null
+  const folders =
+    given === null
+      ? [...(configured === null ? [] : [configured]), ...PACKAGE_BIN_DIRS.map((folder) => folder(major))]
+      : [given]
   for (const folder of folders) {
     const versionRun = await runTool([join(folder, 'postgres'), '--version'], { limitMs: 10_000, signal })
     const version =

@@ -1,3 +1,5 @@
+// Formats the usage line and the `--help` pages of `matriarchctl`.
+
 import type { Arguments, Options } from './command.ts'
 import type { Option } from './options.ts'
 import { TASKS } from './tasks.ts'
@@ -30,7 +32,7 @@ export function programHelp(
   options: Options,
   summaryOf: (command: string) => string,
 ): string {
-  const left = leftOf(Object.values(TASKS).flat())
+  const left = leftColumnWidth(Object.values(TASKS).flat())
   const groups = Object.entries(TASKS).map(
     ([task, names]) =>
       `${task}:\n${columns(
@@ -57,12 +59,15 @@ function dashes(name: string): number {
   return name.startsWith('--') ? 2 : 1
 }
 
-function leftOf(names: readonly string[]): number {
+function leftColumnWidth(names: readonly string[]): number {
   return Math.min(32, Math.max(...names.map((name) => name.length)) + 4)
 }
 
 /** Two columns; a left cell that is too long gets a line of its own. */
-function columns(rows: readonly (readonly [string, string])[], left = leftOf(rows.map(([name]) => name))): string {
+function columns(
+  rows: readonly (readonly [string, string])[],
+  left = leftColumnWidth(rows.map(([name]) => name)),
+): string {
   return rows
     .map(([name, help]) => {
       const text = wrapped(help, left)

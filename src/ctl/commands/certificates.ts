@@ -41,11 +41,11 @@ export default defineCommand({
   async run(session, { action }, { ca, days: givenDays, local, force }) {
     const days = daysOf(givenDays)
     // A holder is a host with its certificate, the CAs that it trusts (`authorities`), and a way to replace either.
-    const own = await localHolder(session)
-    const holders = local ? { present: [own], absent: [] } : await clusterHolders(session)
+    const localHost = await localHolder(session)
+    const holders = local ? { present: [localHost], absent: [] } : await clusterHolders(session)
     if (action === 'status') show(session, holders.present)
     else if (action === 'renew') await renew(session, holders.present, readAuthority(session, ca), days)
-    else await rotate(session, holders, { ca, days, force, own })
+    else await rotate(session, holders, { ca, days, force, own: localHost })
     if (holders.absent.length > 0) throw new CtlError(`Left out: ${holders.absent.join('; ')}`)
     if (local && action !== 'status')
       session.terminal.write('Now reload or start the agent: systemctl reload-or-restart matriarch\n')
@@ -62,7 +62,7 @@ function show({ terminal }: Session, holders: readonly Holder[]): void {
       lastDay(certificate),
       one.subject.replace('CN=', '').replaceAll('\n', ', '),
       lastDay(one.toString()),
-      certificatesIn(certificate).some((own) => isSignedBy(own, one)) ? 'yes' : 'no',
+      certificatesIn(certificate).some((localHost) => isSignedBy(localHost, one)) ? 'yes' : 'no',
     ]),
   )
   terminal.write(prettyTable(columns, rows, ' Certificates '))
@@ -75,7 +75,7 @@ function lastDay(pem: string): string {
 
 async function renew(session: Session, holders: readonly Holder[], authority: Authority, days: number): Promise<void> {
   for (const { name, authorities } of holders) mustBeTrusted(authority, authorities, name)
-  await mustSignFor(session, holders, authority)
+  await checkCaMaySign(session, holders, authority)
   for (const holder of holders) await sign(session, holder, authority, days)
   session.terminal.write(
     `No certificate outlasts the CA, which expires on ${lastDay(authority.certificate)}. For a later date, use rotate-ca\n`,
@@ -86,7 +86,7 @@ async function renew(session: Session, holders: readonly Holder[], authority: Au
  * Checks beforehand that the CA may sign every host's certificate. A company's CA may be restricted to some names or purposes, and a member whose
  * certificate violates that would be cut off.
  */
-async function mustSignFor({ clock }: Session, holders: readonly Holder[], authority: Authority): Promise<void> {
+async function checkCaMaySign({ clock }: Session, holders: readonly Holder[], authority: Authority): Promise<void> {
   for (const holder of holders)
     await checkSigner(authority, holder, clock.wallMs()).catch((error: unknown) => {
       throw new CtlError(`Nothing was changed: ${errorText(error)}`)
@@ -112,7 +112,7 @@ async function rotate(
     ca,
     days,
     force,
-    own,
+    own: localHost,
   }: { readonly ca: string | null; readonly days: number; readonly force: boolean; readonly own: Holder },
 ): Promise<void> {
   const { terminal } = session
@@ -120,7 +120,7 @@ async function rotate(
     throw new CtlError(`All hosts must take part, or they could not rejoin. Nothing was changed. ${absent.join('; ')}`)
   const authority = readOrCreateAuthority(session, ca, {
     cluster: clusterName(session, null),
-    trusted: own.authorities,
+    trusted: localHost.authorities,
   })
   const { directory, certificate } = authority
   const [signer] = certificatesIn(certificate)
@@ -130,7 +130,7 @@ async function rotate(
     return terminal.write(
       `The CA in ${directory} is in use already. For a new one, name a directory that does not exist\n`,
     )
-  await mustSignFor(session, present, authority)
+  await checkCaMaySign(session, present, authority)
   for (const holder of present) {
     const pem = holder.authorities + (isTrusted(authority, holder.authorities) ? '' : certificate)
     await holder.change({ part: 'authorities', pem })

@@ -23,7 +23,7 @@ import { wrap } from '../status/wrap.ts'
 import { confirm } from '../term/prompts.ts'
 
 /** Reads `synchronous_commit` for the report, and the tables that other drills have left in this database. */
-const SURVEY = `SELECT current_setting('synchronous_commit'),
+const PRECHECK_SQL = `SELECT current_setting('synchronous_commit'),
   (SELECT string_agg(oid::regclass::text, ', ') FROM pg_class WHERE relkind = 'r' AND starts_with(relname, '${DRILL_TABLE_PREFIX}'))`
 
 export default defineCommand({
@@ -35,22 +35,23 @@ export default defineCommand({
     const { terminal, tools } = session
     checkOptions(options)
     const { router } = session.config
-    const given = loginsOf(session, options)
+    const givenLogins = loginsOf(session, options)
     const place = { cluster: clusterName(session, args.cluster), group: groupOrConfigured(session, options.group) }
     const [group] = (await readSnapshot(session, place.cluster, place.group)).groups
     if (group.settings.standbyCluster)
       throw new CtlError(`${place.cluster} is a standby cluster, which takes no commits`)
     const primary = lockOwner(group.view)
-    const logins = router && primary !== null ? await asApplication(session, given, router) : given
+    // With a router's configuration file, the drill runs on an application host and logs in as an application would.
+    const logins = router && primary !== null ? await asApplication(session, givenLogins, router) : givenLogins
     const server = serversOf(group, logins.member).get(primary ?? '')
     if (primary === null || !server) throw new CtlError(`${place.cluster} has no leader on which to create a table`)
     const { state } = await askAgents(session, place.cluster, place.group)
     const unhealthy = unhealthiness(group, state)
     if (unhealthy.length > 0 && !options.allowUnhealthy) throw refusalOf(unhealthy)
-    const survey = await askServer(session, server, SURVEY)
-    if ('kind' in survey)
-      throw new CtlError(`${server['user']} cannot use database ${server['dbname']} on ${primary}: ${survey.message}`)
-    const [synchronousCommit, leftovers] = survey[0] ?? []
+    const precheck = await askServer(session, server, PRECHECK_SQL)
+    if ('kind' in precheck)
+      throw new CtlError(`${server['user']} cannot use database ${server['dbname']} on ${primary}: ${precheck.message}`)
+    const [synchronousCommit, leftovers] = precheck[0] ?? []
     if (leftovers)
       session.log.warning(`Another drill runs, or was killed. In the second case, run: DROP TABLE ${leftovers}`)
     const fault = options.switchover && !router ? 'switchover' : options.fault === null ? 'manual' : 'command'
@@ -126,8 +127,8 @@ async function confirmPlan(
     terminal.writeError(question)
     return terminal.readLine('')
   }
-  const asking = terminal.isInteractive
+  const promptTerminal = terminal.isInteractive
     ? terminal
     : { ...terminal, readLine, write: (text: string) => terminal.writeError(text) }
-  if (!(await confirm(asking, 'Begin the drill?'))) throw new CtlError('Nothing was changed')
+  if (!(await confirm(promptTerminal, 'Begin the drill?'))) throw new CtlError('Nothing was changed')
 }

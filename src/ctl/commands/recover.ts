@@ -36,7 +36,7 @@ export default defineCommand({
     force: flag('--force', "Do not ask for the cluster's name"),
   },
   async run(session, _args, { fromBackup, force, repository, ...more }) {
-    const { at, lsn, restorePoint, backup, timeline, outsideWindow, tool, stanza, ...choices } = more
+    const { at, lsn, restorePoint, backup, timeline, outsideWindow, tool, stanza, ...storageOptions } = more
     const origin = { at, lsn, restorePoint, backup, timeline, outsideWindow, tool, stanza }
     const { member, citus } = session.config
     if (!fromBackup && [...Object.values(origin), repository].some((value) => value !== null && value !== false))
@@ -52,9 +52,9 @@ export default defineCommand({
     const cluster = clusterName(session, null)
     if (citus !== null)
       throw new CtlError('This command does not recover a Citus formation. See "By hand" in docs/disaster-recovery.md')
-    const named = await readStorage(session, '--repository', repository, choices)
+    const givenStorage = await readStorage(session, '--repository', repository, storageOptions)
     if (fromBackup) {
-      const storage = named ?? (tool === 'wal-g' ? null : await storageOfHost(stanza ?? cluster))
+      const storage = givenStorage ?? (tool === 'wal-g' ? null : await storageOfHost(stanza ?? cluster))
       return withStorage(session, storage, (command) =>
         recoverFromBackup(session, { cluster, member, force, storage, origin: { ...origin, command } }),
       )

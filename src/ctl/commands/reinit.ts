@@ -15,10 +15,10 @@ import { confirm } from '../term/prompts.ts'
 const COPYING_LIMIT_S = 86_400
 
 /**
- * `before` has each member's status from before the request. It tells the old server from the new one, which is needed because the old server keeps
- * streaming while the agent prepares the copy.
+ * Describes for `--wait` when a member's reinitialization is done. The old server keeps streaming while the agent prepares the copy, so the
+ * postmaster's start time must differ from that in `before`, the status from before the request.
  */
-function copying(before: ReadonlyMap<string, JsonObject | null>, limitMs: number): Work {
+function reinitializeWait(before: ReadonlyMap<string, JsonObject | null>, limitMs: number): Work {
   return {
     announcement: 'Waiting for reinitialize to complete on: ',
     finished: (name) => `Reinitialize is completed on: ${name}`,
@@ -61,7 +61,7 @@ export default defineCommand({
       if (wait) before.set(target.name, await statusOf(session, target))
       if (await reinitialize(session, target, { force, fromLeader })) started.push(target)
     }
-    if (wait) await follow(session, started, copying(before, waitLimit * 1000))
+    if (wait) await follow(session, started, reinitializeWait(before, waitLimit * 1000))
   },
 })
 
@@ -81,15 +81,15 @@ async function reinitialize(
 ): Promise<boolean> {
   const { terminal } = session
   // The warning that this member has the last copy of a logical replication slot, which the reinitialization would delete.
-  const lastSlots = lastSlotsWords(target.group, target.name, target.member.data.logicalSlots)
-  if (lastSlots !== null) {
-    session.log.warning(lastSlots)
+  const slotLossWarning = lastSlotsWords(target.group, target.name, target.member.data.logicalSlots)
+  if (slotLossWarning !== null) {
+    session.log.warning(slotLossWarning)
     if (!force && !(await confirm(terminal, `Delete it and reinitialize ${target.name} anyway?`))) return false
   }
   const request = (forced: boolean): Promise<MemberAnswer> => {
     // The agent defaults `allow_slot_loss` to the value of `force`, so it is sent only if the two differ. They can, because the user is asked
     // separately whether to cancel a running action (`force`) and whether to lose a slot.
-    const allowsSlotLoss = force || lastSlots !== null
+    const allowsSlotLoss = force || slotLossWarning !== null
     const consent = allowsSlotLoss === forced ? {} : { allow_slot_loss: allowsSlotLoss }
     const body: JsonObject = { force: forced, from_leader: fromLeader, ...consent }
     return callMember(session, target, { method: 'POST', endpoint: 'reinitialize', body, limitMs: QUICK_MS })

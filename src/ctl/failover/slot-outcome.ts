@@ -29,14 +29,15 @@ export async function tellSlotOutcome(
   after: JsonObject,
 ): Promise<void> {
   const { clock, log, signal } = session
-  const old = before.settings.permanentSlots
+  const configuredBefore = before.settings.permanentSlots
   const changed = Object.entries(clusterSettings(after, DEFAULT_TIMING).permanentSlots)
     .filter(
-      ([name, slot]) => isObject(slot) && isTruthy(slot['plugin']) && !isSameValue(slot, ofSlot(old, name) ?? null),
+      ([name, slot]) =>
+        isObject(slot) && isTruthy(slot['plugin']) && !isSameValue(slot, ofSlot(configuredBefore, name) ?? null),
     )
     .map(([name]) => name)
-  const had = leaderMember(before.view)?.data.logicalSlots
-  if (changed.length === 0 || !had || before.settings.standbyCluster) return
+  const slotsBefore = leaderMember(before.view)?.data.logicalSlots
+  if (changed.length === 0 || !slotsBefore || before.settings.standbyCluster) return
   const since = clock.now()
   let { view } = before
   while (elapsedMs(since, clock.now()) < before.settings.loopWaitMs + MARGIN_MS && !signal.aborted) {
@@ -44,8 +45,8 @@ export async function tellSlotOutcome(
     // The change is already stored, so a DCS failure now does not fail the command.
     const snapshot = await readSnapshot(session, cluster, before.number).catch(() => null)
     view = snapshot?.groups[0].view ?? view
-    const has = leaderMember(view)?.data.logicalSlots
-    if (changed.every((name) => !ofSlot(had, name) && ofSlot(has, name))) return
+    const slotsNow = leaderMember(view)?.data.logicalSlots
+    if (changed.every((name) => !ofSlot(slotsBefore, name) && ofSlot(slotsNow, name))) return
     if (slotProblem(view) !== null && slotProblem(view) !== slotProblem(before.view)) break
   }
   const problem = slotProblem(view)

@@ -34,9 +34,9 @@ export function readAuthority({ clock }: Pick<Session, 'clock'>, directory: stri
 }
 
 /** Checks that the CA in the directory is among the trusted `authorities`, and returns the directory. The CA's key need not be there. */
-export function trustedDirectory(directory: string | null, authorities: string, by: string): string {
+export function trustedDirectory(directory: string | null, authorities: string, hostName: string): string {
   const [path, offered] = fromDirectory(directory, (one) => [one, certificatesIn(readAuthorities(one))] as const)
-  if (!offered.some((root) => isTrusted({ root }, authorities))) throw untrustedError(by, path)
+  if (!offered.some((root) => isTrusted({ root }, authorities))) throw untrustedError(hostName, path)
   return path
 }
 
@@ -87,10 +87,12 @@ export function isTrusted({ root }: Pick<Authority, 'root'>, authorities: string
 }
 
 /** @throws {CtlError} */
-export function mustBeTrusted(authority: Authority, authorities: string, by: string): void {
-  if (!isTrusted(authority, authorities)) throw untrustedError(by, authority.directory)
+export function mustBeTrusted(authority: Authority, authorities: string, hostName: string): void {
+  if (!isTrusted(authority, authorities)) throw untrustedError(hostName, authority.directory)
 }
 
-function untrustedError(by: string, directory: string): CtlError {
-  return new CtlError(`${by} does not trust the CA in ${directory}: expected this cluster's CA. Nothing was changed`)
+function untrustedError(hostName: string, directory: string): CtlError {
+  return new CtlError(
+    `${hostName} does not trust the CA in ${directory}: expected this cluster's CA. Nothing was changed`,
+  )
 }

@@ -2,7 +2,10 @@ import type { ServerAddress } from '../../cluster/partner-site.ts'
 import type { Session } from '../session.ts'
 import { askServer } from '../sql/ask.ts'
 
-/** Asks a server of either site as the superuser. @returns the reason as a string if it gives no answer */
+/**
+ * Runs one query for `demote-cluster --rejoin`, as the superuser, on a server of this site or of its partner site.
+ * @returns the first row, or the error text if the server gives no answer
+ */
 export async function firstRow(
   { sql, config: { member }, clock, signal }: Session,
   { host, port }: ServerAddress,

@@ -8,7 +8,8 @@ import { isObject, type JsonObject } from '../../cluster/text/json.ts'
 import type { Side } from './facts.ts'
 
 // A swap exchanges the roles of a primary cluster (the source) and its standby cluster (the target). Each step of it is one write of a cluster's
-// dynamic configuration, and these functions return the new document. The `restored` ones are for a rollback.
+// dynamic configuration, which records the progress in `cluster_swap`. These functions return the new document for each step: both clusters are
+// prepared, the source is demoted, the target is promoted, and the source is finished. The `restored` ones are for a rollback.
 
 export interface Address {
   readonly host: string
@@ -44,6 +45,9 @@ export function preparedSource(source: Side, target: Side, id: string): JsonObje
   })
 }
 
+/**
+ * Makes the source a standby cluster of the target at `address`. It gets back the other `standby_cluster` settings that it had before its promotion.
+ */
 export function demotedSource({ document, view }: Side, swap: ClusterSwap, address: Address): JsonObject {
   const former = document['former_standby_cluster']
   const section = {
@@ -75,6 +79,10 @@ export function addressOfMembers({ view }: Side): Address | null {
   }
 }
 
+/**
+ * Makes the target a primary cluster. The part of `standby_cluster` that does not depend on the upstream is saved as `former_standby_cluster`, for a
+ * swap back.
+ */
 export function promotedTarget({ document }: Side, swap: ClusterSwap, shutdown: ClusterSwap['shutdown']): JsonObject {
   const section = document['standby_cluster']
   const kept = without(isObject(section) ? section : {}, 'host', 'port', 'primary_slot_name', 'rejoined', 'upgraded')

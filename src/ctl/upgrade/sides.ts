@@ -18,7 +18,7 @@ import { leaderFirst } from '../members/roles.ts'
 import type { Session } from '../session.ts'
 import { type LeaderServer, leaderServer } from './leader-server.ts'
 
-const FOLLOW_MS = 8000
+const REQUEST_LIMIT_MS = 8000
 
 /** One cluster of an upgrade with its leader. */
 export interface ClusterSide extends MovingSide {
@@ -31,6 +31,7 @@ export interface ClusterSide extends MovingSide {
   readonly awaitRouters: (routers: readonly string[]) => Promise<string | null>
 }
 
+/** Opens the cluster's key tree in the DCS. */
 export async function openTree({ stores, clock, signal }: Session, scope: string): Promise<Tree> {
   return withBudget(clock, STORE_LIMIT_MS, signal, (budget) => stores.open(scope, null, budget))
 }
@@ -59,7 +60,7 @@ export async function openSide(session: Session, scope: string): Promise<Cluster
       method: 'POST',
       endpoint,
       body: null,
-      limitMs: FOLLOW_MS,
+      limitMs: REQUEST_LIMIT_MS,
     })
     if (answer.kind === 'answered' && answer.status === 200) return null
     return `${leader.name}: ${answer.kind === 'answered' ? answerText(answer.body) : answer.reason}`
@@ -75,24 +76,24 @@ export async function openSide(session: Session, scope: string): Promise<Cluster
   }
 }
 
-/** Works with the leaders of both clusters. */
+/** Connects to the leaders of both clusters, runs `work`, and closes the connections. */
 export async function withSides<T>(
   session: Session,
   scope: string,
   { peer }: UpgradeRecord,
   work: (sides: Readonly<Record<Side, ClusterSide>>) => Promise<T>,
 ): Promise<T> {
-  const old = await openSide(session, scope)
+  const oldSide = await openSide(session, scope)
   try {
-    const other = await openSide(session, peer)
+    const newSide = await openSide(session, peer)
     try {
-      return await work({ old, new: other })
+      return await work({ old: oldSide, new: newSide })
     } catch (error) {
       throw error instanceof ServerRefused ? new CtlError(`The command did not finish: ${error.message}`) : error
     } finally {
-      other.server.close()
+      newSide.server.close()
     }
   } finally {
-    old.server.close()
+    oldSide.server.close()
   }
 }

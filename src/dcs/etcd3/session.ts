@@ -11,10 +11,13 @@ export type LoginOutcome =
   /** The server says that the credentials are wrong. */
   | { readonly kind: 'wrong'; readonly text: string }
   | { readonly kind: 'not-configured' }
-  /** `behind`: the server answered with a lower Raft term than is known. */
+  /** No endpoint gave an answer that counts. `behind`: the last one answered with an outdated Raft term. */
   | { readonly kind: 'unreachable'; readonly reason: string; readonly behind: boolean }
 
-/** Logs in to etcd with user name and password, and gives the connection the token that etcd returns. This has nothing to do with the lease. */
+/**
+ * Logs in to etcd with user name and password, and gives the connection the token that etcd returns. This is a login session, and has nothing to do
+ * with the lease of the leader lock.
+ */
 export class Session {
   readonly #connection: Connection
   readonly #topology: Topology
@@ -78,8 +81,9 @@ export class Session {
       }
       if (attempt.kind === 'error') {
         if (attempt.error.message === TEXT.authenticationOff) return { kind: 'ready' }
-        const judged = meaning(attempt.error)
-        if (judged === 'no' || judged === 'token') {
+        const errorClass = meaning(attempt.error)
+        // etcd has refused the request or its credentials, so another endpoint would do the same.
+        if (errorClass === 'no' || errorClass === 'token') {
           return { kind: 'wrong', text: `Etcd3 authentication failed: ${attempt.error.message}` }
         }
       }

@@ -1,3 +1,5 @@
+// Builds the request for an etcd v3 watch on a cluster's keys, and parses the stream of JSON messages with which etcd answers.
+
 import { isObject, type Json, type JsonObject } from '../../cluster/text/json.ts'
 import type { HttpStream } from '../../http/client.ts'
 import { errorFrom, type ServerError, serverError } from './errors.ts'

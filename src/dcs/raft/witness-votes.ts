@@ -9,9 +9,9 @@ import type { RaftNode } from '../../raft/node/node.ts'
 
 export function witnessSender(member: { readonly node: Pick<RaftNode, 'askAt'> }): SendPeerLease {
   return async (address, request, budget) => {
-    const called = await member.node.askAt(address, { do: 'peer-lease', ...request }, budget)
-    if (called.kind !== 'answer') return { kind: 'refused', reason: called.reason }
-    const { ticket, failed } = called.body
+    const reply = await member.node.askAt(address, { do: 'peer-lease', ...request }, budget)
+    if (reply.kind !== 'answer') return { kind: 'refused', reason: reply.reason }
+    const { ticket, failed } = reply.body
     return typeof ticket === 'string' ? { kind: 'granted', ticket } : { kind: 'refused', reason: shortForm(failed) }
   }
 }

@@ -4,8 +4,9 @@ import { holds } from './one-step.ts'
 import type { Keys, Tree, Write, WriteOutcome } from './tree.ts'
 
 /**
- * Writes a key. If the write is refused, this makes sure that the next read shows the change that caused the refusal. For example, the loser of an
- * election reads again at once, and with a lagging watch it would still see no leader.
+ * Writes a key. If the write is refused and the adapter's cache of the keys (`copy`) does not show why, the cache is marked as outdated
+ * (`contradict`), so that the next read shows the change that caused the refusal. For example, the loser of an election reads again at once, and with
+ * a lagging watch it would still see no leader.
  */
 export async function checkedWrite(tree: Tree, write: Write, budget: Budget): Promise<WriteOutcome> {
   const outcome = await tree.write(write, budget)

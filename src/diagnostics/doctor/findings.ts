@@ -1,3 +1,6 @@
+// The checks of `matriarchctl doctor`. Each member answers with a checkup, a report on its host and its server. This file compares the checkups with
+// the leader's, runs the checks in `CLUSTER_CHECKS` and `MEMBER_CHECKS`, and adds the problems that `status` shows.
+
 import { slotName } from '../../cluster/connections/slot-name.ts'
 import { needsAction, PROBLEM_CODES } from '../../cluster/reports/member-problem.ts'
 import type { Problem } from '../../cluster/reports/problem.ts'
@@ -32,19 +35,19 @@ export interface DoctorFacts {
 }
 
 /** A member whose agent and PostgreSQL have both answered. */
-type Examined = DoctorFacts['state']['members'][number] & Checkup & { readonly server: ServerCheckup }
+type ExaminedMember = DoctorFacts['state']['members'][number] & Checkup & { readonly server: ServerCheckup }
 
 interface Cluster {
   readonly state: DoctorFacts['state']
-  readonly members: readonly Examined[]
+  readonly members: readonly ExaminedMember[]
   /** The member with which the others are compared. It is the leader, if the leader has answered. */
-  readonly model: Examined
+  readonly model: ExaminedMember
 }
 
-type Found = Omit<Finding, 'member'>
+type FindingWithoutMember = Omit<Finding, 'member'>
 
 /** A replica with less than this share of the leader's memory or disk is too small. */
-const ENOUGH = 0.75
+const MIN_SIZE_SHARE = 0.75
 const NAMES_SHOWN = 5
 
 /**
@@ -53,11 +56,11 @@ const NAMES_SHOWN = 5
 export function findingsOf(facts: DoctorFacts): readonly Finding[] {
   const { state, checkups } = facts
   const found = absentMembers(facts)
-  const members: Examined[] = []
+  const members: ExaminedMember[] = []
   for (const member of state.members) {
     const checkup = checkups.get(member.name) ?? 'it was not asked'
     const server = typeof checkup === 'string' ? checkup : checkup.server
-    if (typeof checkup !== 'string') found.push(...checkup.problems.map((one) => reported(member.name, one)))
+    if (typeof checkup !== 'string') found.push(...checkup.problems.map((one) => fromMemberProblem(member.name, one)))
     if (typeof server === 'string') found.push({ ...notChecked(`not checked: ${server}`), member: member.name })
     else if (typeof checkup !== 'string') members.push({ ...member, ...checkup, server })
   }
@@ -97,8 +100,10 @@ function outageOf({ verdict }: DoctorFacts['state']): Finding | null {
   return { code: 'status', severity, member: null, text: `${word}. ${verdict.sentence}`, todo }
 }
 
-/** A fault that all members have, such as a missing grant, is one finding about the cluster. */
-function latentFindings(members: readonly Examined[]): readonly Finding[] {
+/**
+ * Latent faults are those that would show only after a failover, such as a missing grant. One that all members have is one finding about the cluster.
+ */
+function latentFindings(members: readonly ExaminedMember[]): readonly Finding[] {
   return sharedFaults(members.map(({ name, latent_faults = [] }) => [name, latent_faults])).flatMap((fault) => {
     const { code, severity, todo } = fault
     const owners = members.length > 1 && fault.members.length === members.length ? [null] : fault.members
@@ -126,7 +131,7 @@ function absentMembers({ state, expected, memberSlots }: DoctorFacts): Finding[]
   ]
 }
 
-function reported(member: string, { code: reportedCode, text }: Checkup['problems'][number]): Finding {
+function fromMemberProblem(member: string, { code: reportedCode, text }: Checkup['problems'][number]): Finding {
   const code = PROBLEM_CODES.find((known) => known === reportedCode) ?? 'other'
   const todo = remedyText(code, text)
   if (!needsAction(code)) return { code, severity: 'note', member, text, todo }
@@ -146,12 +151,12 @@ function fromStatus({ reason, severity, member, text, todo, command, causedBy }:
   }
 }
 
-function notChecked(text: string): Found {
+function notChecked(text: string): FindingWithoutMember {
   const todo = 'Remove the cause and run doctor again, or compare this host with the others by hand.'
   return { code: 'not_checked', severity: 'unknown', text, todo }
 }
 
-function some(names: readonly string[]): string {
+function firstNames(names: readonly string[]): string {
   return `${names.slice(0, NAMES_SHOWN).join(', ')}${names.length > NAMES_SHOWN ? ' and more' : ''}`
 }
 
@@ -159,11 +164,11 @@ function some(names: readonly string[]): string {
  * Reports a repository in which no member finds a backup. It may only be out of reach: a share that is not mounted reads as empty, without an
  * error.
  */
-function emptyRepository(members: readonly Examined[]): Found {
-  const isInDoubt =
+function emptyRepository(members: readonly ExaminedMember[]): FindingWithoutMember {
+  const mayBeUnreachable =
     members.every(({ repository }) => repository?.lacks_stanza) ||
     members.some(({ problems }) => problems.some(({ code }) => code === 'archive_fails'))
-  return isInDoubt
+  return mayBeUnreachable
     ? {
         code: 'no_backup',
         formerCode: 'archive_access',
@@ -179,7 +184,7 @@ function emptyRepository(members: readonly Examined[]): Found {
       }
 }
 
-const CLUSTER_CHECKS: readonly ((cluster: Cluster) => Found | false)[] = [
+const CLUSTER_CHECKS: readonly ((cluster: Cluster) => FindingWithoutMember | false)[] = [
   ({ members, model }) =>
     !model.is_standby_cluster &&
     !members.some(({ repository }) => repository && (repository.backups > 0 || repository.problem !== null)) &&
@@ -195,7 +200,7 @@ const CLUSTER_CHECKS: readonly ((cluster: Cluster) => Found | false)[] = [
     server.unlogged_tables.length > 0 && {
       code: 'unlogged_tables',
       severity: 'warning',
-      text: `unlogged tables are empty after a failover or a restore: ${some(server.unlogged_tables)}`,
+      text: `unlogged tables are empty after a failover or a restore: ${firstNames(server.unlogged_tables)}`,
       todo: 'Run ALTER TABLE ... SET LOGGED on those whose rows you need.',
     },
   ({ state, members, model }) => {
@@ -210,7 +215,7 @@ const CLUSTER_CHECKS: readonly ((cluster: Cluster) => Found | false)[] = [
       onlyOnModel.length > 0 && {
         code: 'slot_unmanaged',
         severity: 'warning',
-        text: `physical slots exist only on ${model.name}, and do not survive a failover: ${some(onlyOnModel)}`,
+        text: `physical slots exist only on ${model.name}, and do not survive a failover: ${firstNames(onlyOnModel)}`,
         todo: 'Add them to slots with matriarchctl edit-config, or drop those that are not needed.',
       }
     )
@@ -245,8 +250,11 @@ const CLUSTER_CHECKS: readonly ((cluster: Cluster) => Found | false)[] = [
 
 const DURABILITY = ['fsync', 'full_page_writes']
 
-const MEMBER_CHECKS: readonly ((member: Examined, cluster: Cluster) => Found | readonly Found[] | false)[] = [
-  ({ server }) => server.unchecked.length > 0 && notChecked(`not checked: ${some(server.unchecked)}`),
+const MEMBER_CHECKS: readonly ((
+  member: ExaminedMember,
+  cluster: Cluster,
+) => FindingWithoutMember | readonly FindingWithoutMember[] | false)[] = [
+  ({ server }) => server.unchecked.length > 0 && notChecked(`not checked: ${firstNames(server.unchecked)}`),
   ({ memory_bytes }) => memory_bytes === null && notChecked('not checked: the memory of its host'),
   ({ server }, { model }) =>
     server.version !== model.server.version && {
@@ -256,10 +264,10 @@ const MEMBER_CHECKS: readonly ((member: Examined, cluster: Cluster) => Found | r
       todo: 'Install the same release on all hosts, and run matriarchctl restart --rolling.',
     },
   (member, { model }) =>
-    (['memory', 'data', 'wal'] as const).flatMap((what): readonly Found[] => {
+    (['memory', 'data', 'wal'] as const).flatMap((what): readonly FindingWithoutMember[] => {
       const [own, wanted] = [sizeOf(member, what), sizeOf(model, what)]
       const isOwnDisk = what !== 'wal' || [member, model].some(({ disks }) => disks.some(({ of }) => of === 'wal'))
-      if (own === null || wanted === null || own >= wanted * ENOUGH || !isOwnDisk) return []
+      if (own === null || wanted === null || own >= wanted * MIN_SIZE_SHARE || !isOwnDisk) return []
       const words = { memory: 'memory', data: 'disk for its data', wal: 'disk for its WAL' }[what]
       const text = `it has ${bytesText(own)} of ${words}, and ${model.name} has ${bytesText(wanted)}`
       const todo = 'Enlarge this host, or make sure that it can carry the load of the primary after a failover.'
@@ -292,7 +300,7 @@ const MEMBER_CHECKS: readonly ((member: Examined, cluster: Cluster) => Found | r
     server.unlisted_plugins.length > 0 && {
       code: 'plugin_not_allowed',
       severity: 'warning',
-      text: `consumers of logical slots fail while it is the primary, because its output_plugin_libraries lacks ${some(server.unlisted_plugins)}`,
+      text: `consumers of logical slots fail while it is the primary, because its output_plugin_libraries lacks ${firstNames(server.unlisted_plugins)}`,
       todo: 'Add the plugin to output_plugin_libraries with matriarchctl edit-config, and remove any other value from this member.',
     },
   ({ rewind_refusal }) =>
@@ -318,9 +326,11 @@ const MEMBER_CHECKS: readonly ((member: Examined, cluster: Cluster) => Found | r
       todo: 'Set archive_mode and archive_command with matriarchctl edit-config, and restart it.',
     },
   ({ repository }, { members }) => {
-    const finder = members.find((one) => (one.repository?.backups ?? 0) > 0)
+    const memberWithBackups = members.find((one) => (one.repository?.backups ?? 0) > 0)
     const missesBackups =
-      finder && repository?.backups === 0 ? `it finds no backup there, but ${finder.name} does` : null
+      memberWithBackups && repository?.backups === 0
+        ? `it finds no backup there, but ${memberWithBackups.name} does`
+        : null
     const problem = repository?.problem ?? missesBackups
     return (
       problem !== null && {
@@ -333,7 +343,7 @@ const MEMBER_CHECKS: readonly ((member: Examined, cluster: Cluster) => Found | r
   },
 ]
 
-function sizeOf({ memory_bytes, disks }: Examined, what: 'memory' | 'data' | 'wal'): number | null {
+function sizeOf({ memory_bytes, disks }: ExaminedMember, what: 'memory' | 'data' | 'wal'): number | null {
   if (what === 'memory') return memory_bytes
   return (disks.find(({ of }) => of === what) ?? disks.find(({ of }) => of === 'data'))?.totalBytes ?? null
 }

@@ -26,25 +26,30 @@ export function withDivergedCommits(stories: readonly Story[], events: readonly 
     if (!report) return []
     const before = stories.filter(({ leaders, kind, from }) => (leaders || kind === 'restore') && from <= event.at)
     const since = before.filter(({ anchor }) => anchor.at >= (report.last_commit_at ?? 0) - CLOCK_SKEW_MS)
-    const ofReplica = report.last_commit_at === null ? since.at(-1) : since[0]
-    return [{ event, report, cause: since.findLast(({ leaders }) => leaders?.before === event.member) ?? ofReplica }]
+    // The cause is the last incident in which this member lost the lead. A replica has none: for it, the cause is the first change of leader after
+    // its last diverged commit, or the latest change if that time is unknown.
+    const causeForReplica = report.last_commit_at === null ? since.at(-1) : since[0]
+    return [
+      { event, report, cause: since.findLast(({ leaders }) => leaders?.before === event.member) ?? causeForReplica },
+    ]
   })
   return stories.map((story) => {
     const own = saves.filter(({ cause }) => cause === story)
     if (own.length === 0) return story
-    const waiting = own.filter(
-      ({ event, report }) => didWait(event, report, events) && wereElected(event, report, stories),
+    const unacknowledgedSaves = own.filter(
+      ({ event, report }) =>
+        didCommitsAwaitStandby(event, report, events) && wereSuccessorsSynchronous(event, report, stories),
     )
     return {
       ...story,
       events: [...new Set([...story.events, ...own.map(({ event }) => event)])],
-      unacknowledged: waiting.map(({ event }) => event),
+      unacknowledged: unacknowledgedSaves.map(({ event }) => event),
     }
   })
 }
 
 /** Whether the member's journal shows that commits waited for a standby, from before the first diverged commit to the end of the timeline. */
-function didWait(save: JournalEvent, report: DivergedWal, events: readonly JournalEvent[]): boolean {
+function didCommitsAwaitStandby(save: JournalEvent, report: DivergedWal, events: readonly JournalEvent[]): boolean {
   const { first_commit_at: firstAt, timeline, read_error: readError } = report
   if (firstAt === null || readError !== null) return false
   const waitStates = events.flatMap((event) =>
@@ -62,7 +67,7 @@ function didWait(save: JournalEvent, report: DivergedWal, events: readonly Journ
  * Whether every later leader was elected as a synchronous standby. A manual failover or a restore can lose commits that a standby had
  * confirmed, and so can a change of leader whose cause no journal records.
  */
-function wereElected(save: JournalEvent, report: DivergedWal, stories: readonly Story[]): boolean {
+function wereSuccessorsSynchronous(save: JournalEvent, report: DivergedWal, stories: readonly Story[]): boolean {
   const changes = stories.filter(({ leaders, kind, from }) => (leaders || kind === 'restore') && from <= save.at)
   const own = changes.findLastIndex(
     ({ leaders, anchor }) => leaders?.after === save.member && anchor.at <= (report.first_commit_at ?? 0),

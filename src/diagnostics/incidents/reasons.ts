@@ -12,20 +12,23 @@ import { stallReason } from './stalls.ts'
 import { actionText, aimed, stepWords } from './step-words.ts'
 import type { Outage, Story } from './story.ts'
 
-/*
- * Words the line "Why" of an incident (`Story`) for `matriarchctl why`, and works out how long its phases took. The incident's `subject` is
- * the member that it concerns, and its `anchor` is the event that gives it its kind, such as the acquisition of the lock.
+/**
+ * Writes the line "Why" of an incident (`Story`) for `matriarchctl why`, and works out how long its phases took. Both come from the members'
+ * journals.
+ * The incident's `subject` is the member that it concerns, and its `anchor` is the event that gives it its kind, such as the acquisition of the lock.
+ * `from` is the time of its first sign. `leaders` names the leader before and after, if the lock was taken. `isFormerSilent` means that the former
+ * leader's journal cannot be read.
  */
 
 /** Explains why the incident happened, and what delayed it. */
 export function reasonWords(story: Story): string {
   const stall = stallReason(story)
   const cause = stall !== null && !story.request ? [stall] : [firstCause(story), ...(stall === null ? [] : [stall])]
-  return [...new Set([...cause, ...problemWords(story), ...obstacles(story)])].join(' ')
+  return [...new Set([...cause, ...problemWords(story), ...delaySentences(story)])].join(' ')
 }
 
 /** Explains what blocked a stop or a promotion. A shutdown reports each thing that it waits for, and the last one is what delayed it. */
-function obstacles({ events, subject }: Story): readonly string[] {
+function delaySentences({ events, subject }: Story): readonly string[] {
   const problems = events.flatMap((event) =>
     event.member === subject && isStep(event, 'saw', 'problems') && Array.isArray(event.detail.texts)
       ? (event.detail.texts as readonly Json[])
@@ -78,8 +81,10 @@ function ruleWords(story: Story): string {
  * Describes an outage of all members. It says only what each journal shows, because a crash can erase a journal's end, and a journal may be missing.
  */
 function outageWords({ subject, request, leaders }: Story, { gaps }: Outage): string {
-  const each = gaps.map(({ member, from, until }) => `${member} from ${printSeconds(from)} to ${printSeconds(until)}`)
-  const down = `The journals have a gap until the agents started again: ${namesText(each.sort())}. Commits may have gone on for a part of that time.`
+  const gapTexts = gaps.map(
+    ({ member, from, until }) => `${member} from ${printSeconds(from)} to ${printSeconds(until)}`,
+  )
+  const down = `The journals have a gap until the agents started again: ${namesText(gapTexts.sort())}. Commits may have gone on for a part of that time.`
   const cause = `${subject} led where its journal ends, and was not shut down: its host lost power or was reset, or its agent was killed.`
   const manual = request ? ` A ${request.action} to ${leaders?.after} was asked for.` : ''
   return `${down} ${cause}${manual}`
@@ -97,9 +102,9 @@ export function isCleanHandover(story: Story): boolean {
 
 /** Whether the primary was stopped because its cluster became a standby cluster. Nothing has failed then. */
 export function isSiteDemotion(story: Story): boolean {
-  const isIt = (event: JournalEvent): boolean =>
+  const isClusterDemotion = (event: JournalEvent): boolean =>
     isStep(event, 'did', 'demote') && event.detail.mode === 'demote-cluster'
-  return (story.kind === 'failover' || story.kind === 'demotion') && causesOf(story).some(isIt)
+  return (story.kind === 'failover' || story.kind === 'demotion') && causesOf(story).some(isClusterDemotion)
 }
 
 function isLossAfterShutdown(event: JournalEvent): boolean {
@@ -189,12 +194,12 @@ function releaseWords(own: readonly JournalEvent[], { events }: Story): string |
 
 /** Explains the loss of the leader key from what the other members saw. */
 function lossWords({ isFormerSilent }: Story, events: readonly JournalEvent[]): string | null {
-  const gone = events.find(isLoss)
-  if (!gone || !isStep(gone, 'saw', 'leader')) return null
-  const leader = textOf(gone.detail.from) ?? 'The leader'
+  const lockLoss = events.find(isLoss)
+  if (!lockLoss || !isStep(lockLoss, 'saw', 'leader')) return null
+  const leader = textOf(lockLoss.detail.from) ?? 'The leader'
   if (events.some(isLossAfterShutdown))
     return `PostgreSQL of ${leader} was shut down cleanly, as in a switchover or a reboot, or when its agent is stopped.`
-  const ttl = numberOf(gone.detail.ttlMs)
+  const ttl = numberOf(lockLoss.detail.ttlMs)
   const lease = ttl === null ? 'its lease' : `its lease of ${ttl / 1000} s`
   return isFormerSilent
     ? `The leader key of ${leader} was gone. Its agent may have been stopped or killed, or its host or its connection to the DCS lost: its journal cannot be read now.`
@@ -263,6 +268,7 @@ export function takeoverPhases(story: Story): readonly StoryTime[] {
   return phases
 }
 
+/** Lists the durations that `why` prints for an incident: the outage, the wait for the lease, the takeover, and each long action. */
 export function storyTimes(story: Story): readonly StoryTime[] {
   const { kind, events, leaders, from, request, anchor, outage } = story
   const times: StoryTime[] = []
@@ -274,14 +280,14 @@ export function storyTimes(story: Story): readonly StoryTime[] {
       { what: 'from the first start of an agent to a primary', ms: outage.backAt - outage.startedAt },
     )
   const wasReleased = causesOf(story).some((event) => isRelease(event) || isLossAfterShutdown(event))
-  const gone = events.find(isLoss)
-  const ttlMs = gone && isStep(gone, 'saw', 'leader') ? numberOf(gone.detail.ttlMs) : null
+  const lockLoss = events.find(isLoss)
+  const ttlMs = lockLoss && isStep(lockLoss, 'saw', 'leader') ? numberOf(lockLoss.detail.ttlMs) : null
   // The members waited for the lease to end only if the key was neither released nor revoked.
   if (
     leaders &&
     !request &&
     !wasReleased &&
-    gone?.at === from &&
+    lockLoss?.at === from &&
     !story.isSeenLate &&
     ttlMs !== null &&
     revocationWords(events) === null
@@ -297,8 +303,8 @@ export function storyTimes(story: Story): readonly StoryTime[] {
     if (promoted && promoted.at >= anchor.at)
       times.push({ what: 'from the first sign to a new primary', ms: promoted.at - from })
   }
-  const again = kind === 'demotion' ? events.find(isPromotion) : undefined
-  if (again) times.push({ what: `until ${again.member} was a primary again`, ms: again.at - from })
+  const repromotion = kind === 'demotion' ? events.find(isPromotion) : undefined
+  if (repromotion) times.push({ what: `until ${repromotion.member} was a primary again`, ms: repromotion.at - from })
   for (const event of events) {
     const { member } = event
     if (!isStep(event, 'did', 'end action') && !isStep(event, 'did', 'stop PostgreSQL')) continue

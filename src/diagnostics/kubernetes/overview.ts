@@ -1,3 +1,5 @@
+// The documents that `kubectl matriarch ui` sends to its web page, and the functions with which the page parses them.
+
 import type { Json } from '../../cluster/text/json.ts'
 import { Fields } from '../status/reading/fields.ts'
 import { readMember } from '../status/reading/read-state.ts'

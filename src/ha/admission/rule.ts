@@ -1,7 +1,7 @@
 /**
- * Clients should see only commits that are replicated. A primary shows every commit in its WAL, also those that were still waiting for a
- * standby. So in the synchronous modes a leader stays a hot standby until the other members have its WAL.
- *
+ * Decides when a leader that is not promoted yet may admit clients. Clients should see only commits that are replicated, but a primary shows every
+ * commit in its WAL, also those that were still waiting for a standby. So in the synchronous modes a leader stays a hot standby until the other
+ * members have its WAL (the catch-up).
  * No acknowledged commit depends on this wait: `synchronous_standby_names` protects those. So the wait ends whenever it could keep a standby from
  * returning, for example if that standby needs a primary for its rewind.
  */
@@ -44,6 +44,7 @@ export interface CatchUpFacts extends Leader {
 }
 
 export interface CatchUpVerdict {
+  /** `replicated`: enough standbys have the leader's WAL. `give up`: the leader stops waiting although they do not. */
   readonly kind: 'replicated' | 'wait' | 'give up'
   readonly because: string
   /** The answers that are still missing cannot change this verdict. */
@@ -78,7 +79,7 @@ interface Tally extends CatchUpFacts {
 /** @returns `null` or a verdict `wait` if this rule does not end the wait now, so that the next rule is tried */
 type CatchUpRule = (tally: Tally) => CatchUpVerdict | null
 
-/** The reasons to end the wait, in their order. The first rule that decides ends it. */
+/** The reasons to end the wait. The first rule that ends it now decides; if none does, the wait with the nearest limit is reported. */
 const CATCH_UP_RULES: readonly CatchUpRule[] = [
   onlyDelayedReplicasLeft,
   synchronousStandbysHaveWal,
@@ -95,8 +96,8 @@ export function judgeCatchUp(facts: CatchUpFacts): CatchUpVerdict {
   return first ?? { kind: 'wait', because: shortfallText(tally) }
 }
 
-/** Waits until `passedMs` has reached the limit of that name, and then gives the verdict `end`. */
-function after(name: BoundedWait, passedMs: number, tally: Tally, end?: CatchUpVerdict): CatchUpVerdict {
+/** Gives `wait` until `passedMs` has reached the time limit of the named wait, and then the verdict `end`, or else `give up`. */
+function waitUpTo(name: BoundedWait, passedMs: number, tally: Tally, end?: CatchUpVerdict): CatchUpVerdict {
   const leftMs = waitLimitMs(name, tally.settings) - passedMs
   const because = shortfallText(tally)
   return leftMs > 0 ? { kind: 'wait', because, limit: { name, leftMs } } : (end ?? { kind: 'give up', because })
@@ -119,7 +120,7 @@ function anyCopyAfterGrace(tally: Tally): CatchUpVerdict | null {
   const { view, holders, behind, stalledMs, waitedMs } = tally
   const isVoterBehind = behind.some(({ name }) => isVoter(view.sync, name))
   const end = { kind: 'replicated', because: `its WAL is on ${names(holders)}` } as const
-  return holders.length === 0 ? null : after('further standbys', isVoterBehind ? stalledMs : waitedMs, tally, end)
+  return holders.length === 0 ? null : waitUpTo('further standbys', isVoterBehind ? stalledMs : waitedMs, tally, end)
 }
 
 /** Ends the wait if all awaited standbys need a rewind or a copy. Both repairs need a primary, so waiting for them would be a deadlock. */
@@ -135,31 +136,42 @@ function strictWaitStalled(tally: Tally): CatchUpVerdict | null {
   if (!isStrict || standbys.length === 0) return null
   // A standby that does not accept connections may itself be waiting for a primary, so the shorter limit applies if all are in that state.
   const isNoneReady = awaited.length > 0 && awaited.every(({ state }) => state !== undefined)
-  return after(isNoneReady ? 'standbys' : 'strict standbys', stalledMs, tally)
+  return waitUpTo(isNoneReady ? 'standbys' : 'strict standbys', stalledMs, tally)
 }
 
 /** Without strict mode, progress does not extend the wait, because clients cannot write meanwhile. */
 function waitTimedOut(tally: Tally): CatchUpVerdict | null {
   return tally.isStrict
     ? null
-    : after(tally.awaited.length > 0 ? 'standbys' : 'further standbys', tally.waitedMs, tally)
+    : waitUpTo(tally.awaited.length > 0 ? 'standbys' : 'further standbys', tally.waitedMs, tally)
 }
 
 function tallyOf(facts: CatchUpFacts): Tally {
   const { end, standbys } = facts
   const { sync } = facts.view
   const isStrict = minimumSync(facts.settings) > 0
-  const hasAll = ({ lsn, timeline }: Standby): boolean => timeline === end?.timeline && lsn !== null && lsn >= end.lsn
+  const hasLeaderWal = ({ lsn, timeline }: Standby): boolean =>
+    timeline === end?.timeline && lsn !== null && lsn >= end.lsn
   // Without strict mode, counting the copy of a delayed replica would make the first commits wait for it.
-  const delayed = standbys.filter((one) => one.state === 'delayed' && !(isStrict && hasAll(one)))
+  const delayed = standbys.filter((one) => one.state === 'delayed' && !(isStrict && hasLeaderWal(one)))
   const awaited = standbys.filter((one) => one.state !== 'silent' && !delayed.includes(one))
-  const holders = awaited.filter(hasAll)
-  const behind = awaited.filter((one) => !hasAll(one))
+  const holders = awaited.filter(hasLeaderWal)
+  const behind = awaited.filter((one) => !hasLeaderWal(one))
   const leftOut = new NameSet([facts.name, ...delayed.map(({ name }) => name)])
   const voters = sync.voters.filter((voter) => !leftOut.has(voter))
-  const counts = ({ name }: Standby): boolean => voters.length === 0 || isVoter(sync, name) || isSyncLeader(sync, name)
+  const countsAsSynchronous = ({ name }: Standby): boolean =>
+    voters.length === 0 || isVoter(sync, name) || isSyncLeader(sync, name)
   const needed = Math.max(1, Math.min(sync.voters.length - sync.quorum, voters.length))
-  return { ...facts, isStrict, delayed, awaited, holders, behind, counted: holders.filter(counts).length, needed }
+  return {
+    ...facts,
+    isStrict,
+    delayed,
+    awaited,
+    holders,
+    behind,
+    counted: holders.filter(countsAsSynchronous).length,
+    needed,
+  }
 }
 
 function countText({ counted, needed }: Tally): string {
@@ -199,6 +211,7 @@ function names(standbys: readonly Standby[]): string {
   return standbys.map(({ name }) => name).join(', ')
 }
 
+/** Converts the members' REST answers to standbys. Primaries, and members whose agent has said nothing about its server, are left out. */
 export function standbysAmong(answers: readonly PeerStatus[]): readonly Standby[] {
   return answers.flatMap((peer): readonly Standby[] => {
     const { name } = peer

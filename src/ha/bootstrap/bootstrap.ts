@@ -47,27 +47,28 @@ export const NO_BOOTSTRAP: Bootstrapping = {
   joinAborted: false,
 }
 
-function change(memory: Pick<Memory, 'bootstrap'>, changes: Partial<Bootstrapping>): void {
+function updateBootstrap(memory: Pick<Memory, 'bootstrap'>, changes: Partial<Bootstrapping>): void {
   memory.bootstrap = { ...memory.bootstrap, ...changes }
 }
 
 export function noteSystemIdentifier(memory: Pick<Memory, 'bootstrap'>, systemIdentifier: string | null): void {
-  change(memory, { systemIdentifier })
+  updateBootstrap(memory, { systemIdentifier })
 }
 
 export function noteJoinAborted(memory: Pick<Memory, 'bootstrap'>): void {
-  change(memory, { joinAborted: true })
+  updateBootstrap(memory, { joinAborted: true })
 }
 
 /** Begins a new cluster or a copy, as bootstrap-plan.ts decides. */
 export async function fillEmptyDirectory(c: Cycle): Promise<CycleResult> {
   const { view, settings } = c
-  if (view.initialize !== null) change(c.memory, { missingSince: null })
-  // Without a leader, data that were set aside may be the last copy. They are reported now, so that no member creates an empty cluster if the DCS is
-  // wiped as well.
+  if (view.initialize !== null) updateBootstrap(c.memory, { missingSince: null })
+  // Without a leader, old data that this member has moved aside may be the last copy. They are reported as a problem now, so that no member creates
+  // an empty cluster if the DCS is wiped as well.
   if (!isLocked(view)) await c.copies.reportOldData?.()
   if (isPromotionAhead(c)) return result('wait-for-leader')
-  // The old data of a site that rejoins will never lead, so a member that still has them is not waited for.
+  // A site that rejoins its partner as a standby cluster discards its old data. So a member that still has those data will never lead, and is not
+  // waited for.
   const members = view.members.filter(({ data }) => !data.problems.some(({ code }) => code === 'site_rejoin_waits'))
   const copies = {
     member: isLocked(view) ? chooseCloneSource(c) : null,
@@ -102,13 +103,13 @@ function mustWaitForData(
   c: EarlierDataScope & Pick<Cycle, 'settings' | 'memory' | 'clock' | 'journal' | 'log'>,
 ): boolean {
   const { memory, settings, clock } = c
-  const obstacle = obstacleIn(c)
+  const obstacle = signOfEarlierData(c)
   const text = `No new cluster is created: ${obstacle?.text}`
   const problem = obstacle && { text, reasons: obstacle.reason ? [obstacle.reason] : [] }
   if (c.problems.report('bootstrap_waits', problem)) c.log.warning(text)
   const wasInitialized = isSystemIdentifier(memory.store.lockedView?.initialize ?? null)
   const missingSince = memory.bootstrap.missingSince ?? (wasInitialized ? clock.now() : null)
-  change(memory, { missingSince })
+  updateBootstrap(memory, { missingSince })
   const mustWait = missingSince !== null && elapsedMs(missingSince, clock.now()) < settings.ttlMs
   if (!obstacle && !mustWait) return false
   if (obstacle?.kind !== 'absent')
@@ -119,7 +120,7 @@ function mustWaitForData(
 /** What the search for signs of an earlier cluster needs. */
 type EarlierDataScope = Pick<Cycle, 'name' | 'view' | 'bootstrap' | 'problems'>
 
-function obstacleIn({ name, view, bootstrap, problems }: EarlierDataScope): BootstrapObstacle | null {
+function signOfEarlierData({ name, view, bootstrap, problems }: EarlierDataScope): BootstrapObstacle | null {
   return bootstrapObstacle({
     name,
     members: view.members,
@@ -153,7 +154,7 @@ async function refusalOfRequest(
   if (!mayCreateCluster(c)) return `${c.name} has no section bootstrap, or has the tag nofailover`
   if (c.actions.running) return `${c.actions.running.text} is in progress`
   if ((await c.dataDirectory.look()).kind !== 'empty') return `the data directory of ${c.name} is not empty`
-  const obstacle = obstacleIn(c)
+  const obstacle = signOfEarlierData(c)
   return obstacle?.kind === 'data' ? obstacle.text : null
 }
 
@@ -163,12 +164,12 @@ async function refusalOfRequest(
  */
 export function mustYieldBootstrap(c: EarlierDataScope & Pick<Cycle, 'memory' | 'settings'>): boolean {
   if (isSystemIdentifier(c.view.initialize) || isLocked(c.view)) c.problems.report('bootstrap_waits', null)
-  return c.memory.bootstrap.active && !holdsLock(c) && !c.settings.standbyCluster && findRival(c) !== null
+  return c.memory.bootstrap.active && !holdsLock(c) && !c.settings.standbyCluster && whyToAbandon(c) !== null
 }
 
-function findRival(c: EarlierDataScope & Pick<Cycle, 'memory' | 'settings'>): string | null {
+function whyToAbandon(c: EarlierDataScope & Pick<Cycle, 'memory' | 'settings'>): string | null {
   // The members of a standby cluster all copy the same remote data.
-  const earlierData = c.settings.standbyCluster ? null : obstacleIn(c)
+  const earlierData = c.settings.standbyCluster ? null : signOfEarlierData(c)
   return rivalOf({ view: c.view, holdsLock: holdsLock(c), system: c.memory.bootstrap.systemIdentifier, earlierData })
 }
 
@@ -195,7 +196,7 @@ async function raceForInitialize(c: BootstrapScope & Pick<Cycle, 'settings' | 's
   const won = await inStore(c, (budget) => dcs.writeInitialize('', { createOnly: true }, budget))
   if (won.kind === 'unknown') return null
   if (won.kind === 'refused') return result('initialize-lost')
-  change(memory, { active: true, result: null, systemIdentifier: null })
+  updateBootstrap(memory, { active: true, result: null, systemIdentifier: null })
   c.problems.report('bootstrap_waits', null)
   did(c, 'win initialize')
   if (settings.standbyCluster) {
@@ -204,14 +205,14 @@ async function raceForInitialize(c: BootstrapScope & Pick<Cycle, 'settings' | 's
       longAction('bootstrap_standby_leader'),
       result('bootstrap-standby-leader'),
       async (signal) => {
-        change(memory, { result: await bootstrapStandbyLeader(c, signal) })
+        updateBootstrap(memory, { result: await bootstrapStandbyLeader(c, signal) })
       },
     )
   }
   return beginOrBusy(c, longAction('bootstrap'), result('bootstrap'), async (signal) => {
     // Until the new cluster has the lock it may be abandoned for an earlier cluster, so no client's commit may be acknowledged.
     await resetNames({ ...c, signal }, 'hold commits')
-    if (!(await bootstrap.create(signal))) change(memory, { result: false })
+    if (!(await bootstrap.create(signal))) updateBootstrap(memory, { result: false })
   })
 }
 
@@ -226,10 +227,10 @@ export async function continueBootstrap(c: Cycle): Promise<CycleResult> {
     case 'set up':
       c.postgres.becomes('primary')
       return beginOrBusy(c, longAction('post_bootstrap'), result('post-bootstrap'), async (signal) => {
-        change(c.memory, { result: await c.bootstrap.finish(signal) })
+        updateBootstrap(c.memory, { result: await c.bootstrap.finish(signal) })
       })
     case 'publish':
-      return publish(c, c.memory.bootstrap.systemIdentifier ?? '')
+      return publishNewCluster(c, c.memory.bootstrap.systemIdentifier ?? '')
   }
 }
 
@@ -245,7 +246,8 @@ async function attemptFacts(
     dataDirectory.forgetSystemIdentifier()
     noteSystemIdentifier(memory, await dataDirectory.systemIdentifier(c.signal))
   }
-  const rival = setup === 'done' || mustYieldBootstrap(c) ? findRival(c) : null
+  // `rival` is the reason to abandon this bootstrap in favour of another cluster, or `null`.
+  const rival = setup === 'done' || mustYieldBootstrap(c) ? whyToAbandon(c) : null
   if (!postgres.isAlive()) return { rival, setup, server: 'down' }
   const isRecovering = rival === null && setup === 'due' && !(await isPrimary(c))
   return { rival, setup, server: isRecovering ? 'recovering' : 'up' }
@@ -255,20 +257,20 @@ async function attemptFacts(
  * Writes the new cluster's keys to the DCS. Each write can be repeated, and the lock comes last. Members copy a leader as soon as they see
  * one, and without the `sync` key such a copy could take over although it lacks acknowledged commits.
  */
-async function publish(c: Cycle, identifier: string): Promise<CycleResult> {
+async function publishNewCluster(c: Cycle, identifier: string): Promise<CycleResult> {
   const { memory, settings, callbacks, postgres, name, clock } = c
   if (!(await c.fence.activate(later(clock.now(), settings.ttlMs), settings.ttlMs)))
     return giveUp(c, 'The watchdog or the lease guard could not be armed, so this member cannot lead the new cluster')
-  const described = await describeCluster(c, 'all')
-  if (described === 'refused') return result('initialize-lost')
+  const keysWritten = await describeCluster(c, 'all')
+  if (keysWritten === 'refused') return result('initialize-lost')
   const isSynchronous = syncMode(settings) !== 'off'
   const isPublished =
-    described === 'done' &&
+    keysWritten === 'done' &&
     (!isSynchronous || (await writeSync(c, name, new NameSet(), 0)) === 'done') &&
     (await takeLock(c)) === 'done'
   // Commits on the server wait meanwhile. The next cycle repeats these writes, or demotes the server if the DCS is still unreachable.
   if (!isPublished) return reportOutage(c)
-  change(memory, { active: false })
+  updateBootstrap(memory, { active: false })
   await guardLease(c)
   await reloadView(c)
   await resetNames(c, isSynchronous && minimumSync(settings) > 0 ? 'hold commits' : 'release commits')
@@ -303,7 +305,7 @@ async function giveUp(
   // Data whose system identifier is already in `initialize` are kept: they are set up, and no other bootstrap could take their place.
   if (c.view.initialize === null || c.view.initialize !== c.memory.bootstrap.systemIdentifier)
     await c.bootstrap.abandon()
-  change(c.memory, { active: false })
+  updateBootstrap(c.memory, { active: false })
   log.error('No cluster was created, and the agent exits. Correct the error above, and start it again')
   return fatal('bootstrap-failed')
 }

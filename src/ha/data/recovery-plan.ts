@@ -1,11 +1,12 @@
-/*
- * What the data of a stopped or diverged server need next. The agent takes that step, records its outcome, and asks again.
- *
+/**
+ * Decides what the data of a stopped or diverged server need next: crash recovery, pg_rewind, a new copy, or nothing. The agent takes that step,
+ * records its outcome, and asks again. The source is the primary that a rewind or copy would use. `divergence` holds the result of comparing the WAL
+ * history with that source, and `isUnanswered` there means that the comparison is still outstanding.
  * Invariants:
  * - Only a stopped server is rewound, only from a primary that is ready, and only after its diverged WAL is saved.
  * - A diverged server shows rows that the cluster has lost, so it stops even if its source is not ready.
- * - Half-rewound data get a second pg_rewind while they still diverge, and otherwise make room for a copy. A history that seems to match the
- *   leader's says nothing about their pages. The cycle considers such data only if a leader can deliver that copy (bootstrap/directory.ts).
+ * - Half-rewound data get a second pg_rewind while they still diverge, and are otherwise moved aside for a copy. A history that seems to match the
+ * leader's says nothing about their pages. The cycle considers such data only if a leader can deliver that copy (bootstrap/directory.ts).
  * - `remove_data_directory_on_*` applies only to a failure that has just happened. Since an older failure the leader may have changed.
  */
 import { isVersionBelow } from '../../cluster/keys/member.ts'
@@ -85,23 +86,23 @@ export function removalSetting({ removeOnRewindFailure, removeOnDivergedTimeline
 
 /** Returns the next step of the repair. It never names a step twice, so a step that changes nothing cannot keep the agent in a loop. */
 export function nextNeed(f: RecoveryFacts): Need {
-  const next = f.done.includes('rewind') || f.done.includes('move aside') ? afterFailure(f) : beforeAttempt(f)
+  const next = f.done.includes('rewind') || f.done.includes('move aside') ? nextAfterFailure(f) : nextBeforeRewind(f)
   return f.done.includes(next.step) ? START : next
 }
 
-function beforeAttempt(f: RecoveryFacts): Need {
+function nextBeforeRewind(f: RecoveryFacts): Need {
   const { divergence, start } = f.memory
   // Once the server has been stopped for a rewind, the repair goes on. Otherwise a pause that begins now would leave the server down.
-  if (f.done.includes('stop') || f.done.includes('save WAL')) return towardsRewind(f)
+  if (f.done.includes('stop') || f.done.includes('save WAL')) return nextRewindStep(f)
   if (f.crash && start.crashRecovery === 'untried' && (f.crash.canRewind || !isLocked(f.view)))
     return need('end crash', 'pg_rewind and an election need a shutdown checkpoint')
   if (!f.leads && !f.done.includes('compare')) return need('compare', 'the leader or the data may have changed')
-  const isDue = awaitsRepair(divergence) && f.now >= divergence.retryAt && !standbyLeaderGoesFirst(f)
+  const isDue = awaitsRepair(divergence) && f.now >= divergence.retryAt && !mustAwaitStandbyLeader(f)
   if (!f.source || f.isLeftToDba || (f.isRunning && !isDue)) return START
   if (!f.files) return need('inspect', 'the files may rule out a start or a rewind')
   // No setting has to allow this copy, because the old data are kept.
   if (f.files.suspect !== null)
-    return mayReplace(f) ? need('copy and keep', `${f.files.suspect} may be left over from a crash`) : START
+    return mayReplaceData(f) ? need('copy and keep', `${f.files.suspect} may be left over from a crash`) : START
   const repair = isDue ? mildestRepair(f, f.files) : START
   if (!f.files.isHalfRewound || (repair.step !== 'start' && repair.step !== 'report')) return repair
   // A standby leader first tries a start, whose refusal releases the lock. Otherwise it would keep the lock for ever if its half-rewound data
@@ -109,7 +110,7 @@ function beforeAttempt(f: RecoveryFacts): Need {
   if (lockOwner(f.view) === f.name && !divergence.isUnanswered && !awaitsRepair(divergence)) return START
   // If the source of the interrupted pg_rewind answers, a comparison shows the divergence again, and a second pg_rewind can finish the work. So a
   // silent source is asked twice before the data are moved aside.
-  const mayStillAnswer = divergence.isUnanswered && !(isReady(f.source) && start.failed)
+  const mayStillAnswer = divergence.isUnanswered && !(isReadyForRewind(f.source) && start.failed)
   return mayStillAnswer ? START : need('move aside', 'no second pg_rewind can finish the half-rewound data')
 }
 
@@ -122,7 +123,7 @@ function mildestRepair(f: RecoveryFacts, { rewindObstacle, wasReplaying, isHalfR
   // pg_rewind would undo only the changes before a gap in the WAL, and would delete the WAL after the gap together with the marker that records
   // it.
   if (rewindObstacle === null && !hasWalGap && !wouldRewindWrongly)
-    return isUnclean ? need('end crash', 'pg_rewind needs a clean shutdown') : towardsRewind(f)
+    return isUnclean ? need('end crash', 'pg_rewind needs a clean shutdown') : nextRewindStep(f)
   if (hasWalGap || staysOut(verdict)) return need('report', 'pg_waldump cannot read all of its WAL')
   // Example: old leader A and new leader B both call their history timeline 5. pg_rewind compares only the numbers, and would see nothing to do
   // on A. A new copy is made instead, because an operator who allows pg_rewind has accepted the loss of what B never had.
@@ -131,27 +132,27 @@ function mildestRepair(f: RecoveryFacts, { rewindObstacle, wasReplaying, isHalfR
   return need('report', rewindObstacle ?? 'a standby cluster makes no new copy by itself')
 }
 
-function towardsRewind({ isRunning, source, done }: RecoveryFacts): Need {
+function nextRewindStep({ isRunning, source, done }: RecoveryFacts): Need {
   if (isRunning) return need('stop', 'it shows rows that the cluster has lost')
-  if (!isReady(source)) return need('wait', 'that member has not finished its first checkpoint as the primary')
+  if (!isReadyForRewind(source)) return need('wait', 'that member has not finished its first checkpoint as the primary')
   return need(done.includes('save WAL') ? 'rewind' : 'save WAL', "its WAL is not all in the leader's history")
 }
 
 /** The next step if the rewind has not repaired the data, or if they could not be moved aside, as on a mount point. */
-function afterFailure(f: RecoveryFacts): Need {
+function nextAfterFailure(f: RecoveryFacts): Need {
   const [{ lastRepair, judged }, setting] = [f.memory.divergence, removalSetting(f.recovery)]
   // After a failed move, data that may not be removed get no further step, so that the action ends as failed and backs off. Otherwise the next
   // cycle would repeat the attempt at once.
-  const mayRemove = setting !== null && mayReplace(f) && isReady(f.source) && !staysOut(judged?.verdict)
+  const mayRemove = setting !== null && mayReplaceData(f) && isReadyForRewind(f.source) && !staysOut(judged?.verdict)
   // A failure that is the source's fault is not recorded, and a later cycle repeats the rewind.
-  const counts = f.done.includes('rewind') ? lastRepair === 'failed' : mayRemove
-  if (!counts) return START
+  const hasRepairFailed = f.done.includes('rewind') ? lastRepair === 'failed' : mayRemove
+  if (!hasRepairFailed) return START
   if (setting === null) return need('keep', 'no setting permits a removal')
   if (staysOut(judged?.verdict)) return need('keep', `${setting} is set, but these may be the real data`)
   return need('discard', setting)
 }
 
-function mayReplace({ settings: { paused, standbyCluster }, memory, now }: RecoveryFacts): boolean {
+function mayReplaceData({ settings: { paused, standbyCluster }, memory, now }: RecoveryFacts): boolean {
   return !paused && !standbyCluster && !isWalUnreadable(memory.wal.doubt) && now >= memory.divergence.retryAt
 }
 
@@ -159,7 +160,7 @@ function mayReplace({ settings: { paused, standbyCluster }, memory, now }: Recov
  * pg_rewind reads the source's timeline from its control file. Very old agents and remote primaries do not say when that file shows the new
  * timeline.
  */
-function isReady(source: Upstream | null): boolean {
+function isReadyForRewind(source: Upstream | null): boolean {
   const data = source?.kind === 'member' ? source.member.data : null
   if (!data || isVersionBelow(data.agentVersion, [1, 5, 7])) return true
   return data.role === 'primary' && data.checkpointAfterPromote === null
@@ -170,7 +171,7 @@ function isReady(source: Upstream | null): boolean {
  * meanwhile, only one copy may be lost with it. So the other members wait until their standby leader is on the remote site's timeline; before
  * that they could not stream from it anyway. A member whose data are already useless has no reason to wait.
  */
-function standbyLeaderGoesFirst({ name, view, settings, memory, files }: RecoveryFacts): boolean {
+function mustAwaitStandbyLeader({ name, view, settings, memory, files }: RecoveryFacts): boolean {
   if (!settings.standbyCluster || lockOwner(view) === name || memory.start.failed || files?.isHalfRewound) return false
   return (leaderMember(view)?.data.timeline ?? 0) < (memory.divergence.finding?.timeline ?? 0)
 }

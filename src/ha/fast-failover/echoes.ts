@@ -1,9 +1,9 @@
 /**
- * A primary whose agent hangs or restarts sends no heartbeats, and would lose its peer lease. With `fast_failover_agent_grace` its lease guard then
- * renews the lease with echoes: queries to each voter's PostgreSQL. This file keeps a session for that on each voter.
- *
- * Invariant: the guard may use a session only after a heartbeat whose answer says that the voter watches that session, and it has stopped using
- * the session before a heartbeat names another one, or none. So whatever fails here, the lease is what the heartbeats alone give.
+ * With fast failover, a primary's agent renews a short peer lease by heartbeats to its voters. An agent that hangs or restarts sends none, and would
+ * lose the lease. With `fast_failover_agent_grace` its lease guard then renews the lease with echoes: queries to each voter's PostgreSQL, which the
+ * voter's agent sees by watching the guard's session. This file keeps such a session open on each voter.
+ * Invariant: the guard may use a session only after a voter has answered a heartbeat by saying that it watches that session. The guard has stopped
+ * using the session before a heartbeat names another one, or none. So a failure here only leaves the lease to the heartbeats.
  */
 import type { Member } from '../../cluster/keys/member.ts'
 import type { Heartbeat, PeerLeaseAnswer } from '../../cluster/keys/peer-lease.ts'
@@ -27,13 +27,14 @@ type Scope = Pick<PeerLeaseContext, 'clock' | 'memory' | 'echoes'>
 export class VoterEcho {
   readonly #c: Scope
   readonly #voter: number
+  /** The fast failover timeout with which the voters have joined this peer lease. */
   readonly #enrolledMs: number
   #echo: Echo | null = null
   #graceMs = 0
   #isOpening = false
   #retryAt: Instant = LONG_AGO
-  #pauseMs = RETRY_MS
-  #answeredSentAt: Instant = LONG_AGO
+  #backoffMs = RETRY_MS
+  #lastAnsweredSentAt: Instant = LONG_AGO
   #unwatchedSince: Instant | null = null
   #failure: string | null = null
 
@@ -45,7 +46,7 @@ export class VoterEcho {
 
   /** Why there is no watched session. One failure is not reported, because each restart of the voter's PostgreSQL causes it. */
   get failure(): string | null {
-    return this.#pauseMs > 2 * RETRY_MS ? this.#failure : null
+    return this.#backoffMs > 2 * RETRY_MS ? this.#failure : null
   }
 
   /** What the next heartbeat tells the voter. */
@@ -72,12 +73,16 @@ export class VoterEcho {
     else this.#echo = opened
   }
 
-  /** @param announced the `announcement` in the heartbeat that was answered */
+  /**
+   * Takes the voter's answer to a heartbeat. If the voter watches the session, the guard is permitted to use it. If it has not for `UNWATCHED_MS`,
+   * the session is closed.
+   * @param announced the `announcement` in the heartbeat that was answered
+   */
   noteAnswer(announced: Heartbeat['echo'], { sentAt, timeoutMs }: SentHeartbeat, answer: PeerLeaseAnswer): void {
     const echo = this.#echo
     if (!echo || echo.session.name !== announced?.name) return
-    if (answer.kind !== 'granted' || sentAt < this.#answeredSentAt) return
-    this.#answeredSentAt = sentAt
+    if (answer.kind !== 'granted' || sentAt < this.#lastAnsweredSentAt) return
+    this.#lastAnsweredSentAt = sentAt
     if (answer.watchesEcho) {
       echo.permit(later(sentAt, firstEchoMs(timeoutMs)), later(sentAt, peerTiming(timeoutMs).leaseMs))
       this.#unwatchedSince = null
@@ -91,13 +96,13 @@ export class VoterEcho {
   #fail(reason: string): void {
     this.#close()
     this.#failure = reason
-    this.#retryAt = later(this.#c.clock.now(), this.#pauseMs)
-    this.#pauseMs = Math.min(2 * this.#pauseMs, RETRY_MAX_MS)
+    this.#retryAt = later(this.#c.clock.now(), this.#backoffMs)
+    this.#backoffMs = Math.min(2 * this.#backoffMs, RETRY_MAX_MS)
   }
 
   #forgetFailures(): void {
     this.#retryAt = LONG_AGO
-    this.#pauseMs = RETRY_MS
+    this.#backoffMs = RETRY_MS
   }
 
   #close(): void {

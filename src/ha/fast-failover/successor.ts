@@ -1,7 +1,7 @@
 /**
- * A primary that the lease guard has suspended, because its peer lease (epoch) expired, must not resume if another member has been promoted
- * meanwhile. The DCS alone cannot rule that out: if it was restored after a failover, it has the old leader key again. So the other members are asked
- * too.
+ * With fast failover, the lease guard suspends a primary when its peer lease expires. (An epoch is one such lease, with a fixed set of voters.) The
+ * primary must not resume if another member has been promoted meanwhile. The DCS alone cannot rule that out: if it was restored from a snapshot after
+ * a failover, it has the old leader key again. So the other members are asked too.
  */
 import { clusterTimeline } from '../../cluster/keys/history.ts'
 import { memberNamed } from '../../cluster/keys/view.ts'
@@ -22,21 +22,26 @@ type Scope = Pick<
 >
 
 /**
- * Whether another member may have been promoted during the suspension. If that was long enough for a failover and a restore, the server resumes only
- * when every known member answers that it was not promoted. Releases from the voters are not enough, because they rule out a revocation but not a
- * deletion of the key by hand. Without those answers this member waits for `ttl`. Any restore happened before that wait, so a successor's lease has
- * ended by then. For the same reason the wait goes on if the guard kills the server meanwhile.
- * @param awaits is told in each round whose answer is missing, and `null` when none is
+ * Whether another member may have been promoted during the suspension. Usually the members are asked once. But if the suspension was long enough for
+ * a failover and a restore of the DCS, every known member must answer that it was not promoted. That the voters have released the lease is not
+ * enough: it shows that they did not revoke the leader key, but someone may have deleted it by hand.
+ * Without all answers this member keeps asking for `ttl`, and then assumes a successor. Any restore happened before that wait, so a successor's lease
+ * has ended by then. For the same reason the wait goes on if the guard kills the server meanwhile.
+ * @param reportAwaited is called in each round with the members whose answer is missing, or with `null`
  */
-export async function mayHaveSuccessor(c: Scope, epoch: Epoch, awaits: (who: string | null) => void): Promise<boolean> {
+export async function mayHaveSuccessor(
+  c: Scope,
+  epoch: Epoch,
+  reportAwaited: (who: string | null) => void,
+): Promise<boolean> {
   const { guard, postgres, clock, signal, log } = c
-  // While no agent runs, every kind of DCS can be restored.
+  // An inherited epoch is that of an earlier agent on this host. While no agent ran, any kind of DCS may have been restored.
   const mayBeRestored = c.isDcsRestorable || epoch.isInherited
   const needsProof = mayBeRestored && guard.expiredForMs() > RESTORE_MS && postgres.isAlive()
   const since = clock.now()
   for (let round = 0; ; round++) {
     const { hasSuccessor, silent, areAllKnown } = await askMembers(c, epoch)
-    awaits(null)
+    reportAwaited(null)
     if (hasSuccessor) return true
     if (!needsProof) return false
     if (areAllKnown && silent.length === 0) return epoch.isInherited && (await epoch.disarmAgain()) !== 'disarmed'
@@ -46,7 +51,7 @@ export async function mayHaveSuccessor(c: Scope, epoch: Epoch, awaits: (who: str
       log.warning(
         `Fast failover: the DCS may have been restored during the suspension, so PostgreSQL waits for ${who}, or is restarted after ttl`,
       )
-    awaits(who)
+    reportAwaited(who)
     await clock.sleep(DCS_REPEAT_MS, signal)
   }
 }
@@ -75,8 +80,8 @@ async function askMembers(c: Scope, { terms: { voters, nonVoters }, timing }: Ep
   const timeline = memberNamed(view, name)?.data.timeline ?? recorded
   // A DCS that was restored from a snapshot may lack members of the epoch.
   const listed = addressesOf(view.members.filter((member) => member.name !== name))
-  const ofEpoch = [...voters.filter((voter) => !isWitness(voter)), ...nonVoters]
-  const unlisted = ofEpoch.filter((member) => !listed.some((one) => one.name === member.name))
+  const epochMembers = [...voters.filter((voter) => !isWitness(voter)), ...nonVoters]
+  const unlisted = epochMembers.filter((member) => !listed.some((one) => one.name === member.name))
   const others: readonly PeerAddress[] = [...listed, ...unlisted.map(({ name, url }) => ({ name, apiUrl: url }))]
   const answers = await withBudget(clock, timing.silenceMs, signal, (budget) => c.peers.statuses(others, budget))
   // The timelines in the answers are remembered for the next election. That election asks only the members that the DCS lists, so it could miss
@@ -84,14 +89,14 @@ async function askMembers(c: Scope, { terms: { voters, nonVoters }, timing }: Ep
   noteTimelines(c.memory, answers)
   const isSuccessor = (peer: PeerStatus): boolean =>
     (peer.kind === 'reachable' && (!peer.inRecovery || peer.role === 'promoted')) || (timelineOf(peer) ?? 0) > timeline
-  const heard = answers.filter((peer) => timelineOf(peer) !== null).map((peer) => peer.name)
+  const answeredNames = answers.filter((peer) => timelineOf(peer) !== null).map((peer) => peer.name)
   // A synchronous standby whose member key has expired cannot be asked, and may have been elected all the same.
   const unasked = view.sync.voters.filter(
     (voter) => !others.some((one) => one.name.toLowerCase() === voter.toLowerCase()),
   )
   return {
     hasSuccessor: answers.some(isSuccessor),
-    silent: [...others.map((one) => one.name).filter((one) => !heard.includes(one)), ...unasked],
+    silent: [...others.map((one) => one.name).filter((one) => !answeredNames.includes(one)), ...unasked],
     areAllKnown: listed.length > 0 && unlisted.length === 0,
   }
 }

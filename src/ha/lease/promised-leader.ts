@@ -1,9 +1,9 @@
-/*
- * A replica that has promised not to lead treats the primary that asked for this failsafe consent as the leader. It streams from that primary
- * even if the DCS has lost its member key, because the primary goes on acknowledging commits.
- *
- * Invariant: a request alone proves nothing. A deposed primary asks too, and so may the primary of another cluster after an address was
- * reused. So a replica follows only a sender that the DCS vouches for, and only that sender's own member key can justify a rewind.
+/**
+ * In failsafe mode, a primary that has lost the DCS stays up as long as all members consent, by promising not to take the leader lock. A replica that
+ * has consented treats the sender of that request as the leader. It streams from that primary even if the DCS has lost its member key, because the
+ * primary goes on acknowledging commits.
+ * Invariant: a request alone proves nothing. A deposed primary asks too, and so may the primary of another cluster after an address was reused. So a
+ * replica follows only a sender that the DCS has a record of, and only that sender's own member key can justify a rewind.
  */
 import { clusterTimeline } from '../../cluster/keys/history.ts'
 import { type Member, memberDataFrom } from '../../cluster/keys/member.ts'
@@ -15,19 +15,19 @@ import { withLastLeader } from '../leadership/facts/last-leader.ts'
 import type { Memory } from '../memory.ts'
 import type { Sender } from '../state/consent.ts'
 
-type Known = Readonly<Pick<Memory, 'failsafe' | 'store' | 'settings'>>
+type FailsafeMemory = Readonly<Pick<Memory, 'failsafe' | 'store' | 'settings'>>
 
 /** Returns the view with the primary to which this member has given failsafe consent as its leader. */
-export function withPromisedLeader(known: Known, read: ClusterView): ClusterView {
-  const { leader: sender, slots } = known.failsafe
+export function withPromisedLeader(memory: FailsafeMemory, view: ClusterView): ClusterView {
+  const { leader: sender, slots } = memory.failsafe
   // If the sender still has the lock and a member key, that key is current.
-  if (!sender || (isLocked(read) && (lockOwner(read) !== sender.name || memberNamed(read, sender.name)))) return read
-  const primary = memberOf(sender, known, read)
-  const others = read.members.filter(({ name }) => name !== sender.name)
+  if (!sender || (isLocked(view) && (lockOwner(view) !== sender.name || memberNamed(view, sender.name)))) return view
+  const primary = entryToFollow(sender, memory, view)
+  const others = view.members.filter(({ name }) => name !== sender.name)
   const members = primary ? [...others, primary].sort((a, b) => (a.name < b.name ? -1 : 1)) : others
-  if (isLocked(read)) return { ...read, members }
+  if (isLocked(view)) return { ...view, members }
   const leader = { name: sender.name, version: null, session: null }
-  return { ...read, members, leader, status: { ...read.status, slots: slots ?? read.status.slots } }
+  return { ...view, members, leader, status: { ...view.status, slots: slots ?? view.status.slots } }
 }
 
 /**
@@ -35,25 +35,29 @@ export function withPromisedLeader(known: Known, read: ClusterView): ClusterView
  * entry without an address. A sender without a current member key is followed only if the failsafe record has its REST address. If the DCS names a
  * later leader, the sender must also have asked for a whole `ttl`.
  */
-function memberOf(sender: Sender, { failsafe, store, settings }: Known, read: ClusterView): Member | null {
+function entryToFollow(
+  sender: Sender,
+  { failsafe, store, settings }: FailsafeMemory,
+  view: ClusterView,
+): Member | null {
   const { name, apiUrl } = sender
-  const last = isLocked(read) ? read : (withLastLeader(store.lockedView, read) ?? read)
+  const lastLedView = isLocked(view) ? view : (withLastLeader(store.lockedView, view) ?? view)
   const hasSuccessor =
-    (lockOwner(last) ?? name) !== name || (read.sync.leader !== null && !isSyncLeader(read.sync, name))
-  const isRecorded = (failsafeMembers(read) ?? failsafeMembers(last))?.[name] === apiUrl
-  const listed = memberNamed(read, name)
-  const isNamesake = isRecorded && listed?.data.apiUrl !== apiUrl
-  const isOutdated = (listed?.data.timeline ?? Number.POSITIVE_INFINITY) < clusterTimeline(read.history)
-  if (listed?.data.connUrl && !hasSuccessor && !isNamesake && !isOutdated) return listed
+    (lockOwner(lastLedView) ?? name) !== name || (view.sync.leader !== null && !isSyncLeader(view.sync, name))
+  const isInFailsafeKey = (failsafeMembers(view) ?? failsafeMembers(lastLedView))?.[name] === apiUrl
+  const listed = memberNamed(view, name)
+  const isKeyOfAnotherHost = isInFailsafeKey && listed?.data.apiUrl !== apiUrl
+  const isOutdated = (listed?.data.timeline ?? Number.POSITIVE_INFINITY) < clusterTimeline(view.history)
+  if (listed?.data.connUrl && !hasSuccessor && !isKeyOfAnotherHost && !isOutdated) return listed
 
   // A primary stops when its lease ends unless all members consent, and a successor would refuse to consent. So a sender that has been asking for
   // consent for a whole `ttl` has no successor.
   const leadsByConsent = elapsedMs(sender.since, failsafe.at) >= settings.ttlMs
-  if (!isRecorded || (hasSuccessor && !leadsByConsent))
+  if (!isInFailsafeKey || (hasSuccessor && !leadsByConsent))
     return listed && { ...listed, data: { ...listed.data, connUrl: null } }
 
   // The replica sends its password to this address, so an address from the DCS is preferred to the one in the request.
-  const published = [listed, memberNamed(store.lockedView ?? read, name), memberNamed(last, name)]
+  const published = [listed, memberNamed(store.lockedView ?? view, name), memberNamed(lastLedView, name)]
     .map((member) => member?.data)
     .find((data) => data?.apiUrl === apiUrl && data.connUrl !== null)
   // The entry has no role and no state, so that it causes neither a check for divergence nor a rebuild of this replica.

@@ -1,6 +1,7 @@
 /**
- * A short stall is cheaper to sit out than a failover, and some stalls would follow the clients to the next primary. These pure rules follow each
- * stall over the cycles, and set the deadline at which the primary gives up the lock. Time in which the agent itself was frozen does not count.
+ * A stall is a server that runs but does not work, for example because its disk hangs. A short stall costs less than a failover, and some causes,
+ * such as overload, would hit the next primary too. These pure rules follow each stall over the cycles, and set the deadline at which the primary
+ * gives up the lock. A stall is `confirmed` once a second, independent check shows it too. Time in which the agent itself was frozen does not count.
  */
 import { STALL_CAUSES } from '../../cluster/reports/progress.ts'
 import type { ClusterSettings } from '../../cluster/settings/settings.ts'
@@ -15,7 +16,10 @@ export interface OpenStall extends StallSign {
   readonly confirmedSamples: number
   /** Time in which the agent itself did not run, and so saw nothing. */
   readonly blindMs: number
-  /** The most that a sample has measured. The clock remembers only two minutes, so starvation puts a failover off by no more than that. */
+  /**
+   * The longest time for which a sample found the agent starved of CPU. The clock remembers only two minutes, so starvation delays a failover by no
+   * more than that.
+   */
   readonly starvedMs: number
 }
 
@@ -24,11 +28,11 @@ export interface Deadline {
   readonly stall: OpenStall
   readonly at: Instant
   readonly hasEnoughSamples: boolean
-  /** The timeout below 20 s that has set `at`; `null`: `at` comes from a longer timeout. */
+  /** The short time limit for a hung disk (below 20 s), if that has set `at`; `null`: `at` comes from a longer timeout. */
   readonly quickMs: number | null
 }
 
-const SAMPLES = 3
+const SAMPLES_MIN = 3
 
 /** @param blindMs how much of the time since the last sample the agent did not run */
 export function nextStalls(
@@ -40,15 +44,15 @@ export function nextStalls(
     const finding = findings.find((one) => one.cause === cause)
     if (!finding) return []
     const open = before.find((one) => one.cause === cause)
-    const same = open?.since === finding.since ? open : undefined
+    const continued = open?.since === finding.since ? open : undefined
     return [
       {
         ...finding,
         beganAt: open && open.beganAt < finding.since ? open.beganAt : finding.since,
-        samples: (same?.samples ?? 0) + 1,
-        confirmedSamples: (same?.confirmedSamples ?? 0) + Number(finding.confirmed),
-        blindMs: (same?.blindMs ?? 0) + blindMs,
-        starvedMs: Math.max(same?.starvedMs ?? 0, finding.starvedMs ?? 0),
+        samples: (continued?.samples ?? 0) + 1,
+        confirmedSamples: (continued?.confirmedSamples ?? 0) + Number(finding.confirmed),
+        blindMs: (continued?.blindMs ?? 0) + blindMs,
+        starvedMs: Math.max(continued?.starvedMs ?? 0, finding.starvedMs ?? 0),
       },
     ]
   })
@@ -74,7 +78,7 @@ export function firstDeadline(
     const samples = stall.confirmed ? stall.confirmedSamples : stall.samples
     // An agent that was frozen was both blind and starved, and that time is excused only once.
     const excusedMs = Math.max(stall.blindMs, stall.starvedMs)
-    return { stall, at: later(stall.since, limitMs + excusedMs), hasEnoughSamples: samples >= SAMPLES, quickMs }
+    return { stall, at: later(stall.since, limitMs + excusedMs), hasEnoughSamples: samples >= SAMPLES_MIN, quickMs }
   })
   return deadlines.toSorted((a, b) => a.at - b.at)[0] ?? null
 }

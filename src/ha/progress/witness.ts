@@ -11,9 +11,14 @@ import type { PeerAddress, ProbeAnswer, ProbeQuestion } from '../../ports/peers.
 import { successorCandidates } from '../leadership/facts/known-members.ts'
 import type { Cycle, Ha } from '../world.ts'
 
+/** How long the primary waits for the other members on a LAN. */
 const ASK_MS = 2000
-/** The time limit of a probe on a LAN. It fits into the shortest `retry_timeout`, which is the time limit of the member that asks. */
+/**
+ * The time limit of a probe on a LAN; `withDistance` adds the round trips to distant members. It fits into the shortest `retry_timeout`, which is the
+ * time limit of the member that asks.
+ */
 const ANSWER_MS = 700
+/** The time that is reserved for sending the result back to the primary. */
 const REPLY_MS = 300
 const POLL_MS = 20
 /** The result of a test write is reused for this long. A test write that has been running for this long counts as failed. */
@@ -109,6 +114,7 @@ async function reachDcs({ clock, memory, dcs, peers }: WitnessScope, signal: Abo
   return read.kind === 'done' ? 'passed' : 'pending'
 }
 
+/** Tells whether this member could take over: its PostgreSQL responds, and a test write to its disk succeeds. */
 async function testCandidate({ clock, memory, probes }: WitnessScope, signal: AbortSignal): Promise<ProbeAnswer> {
   // A stuck replay does not disqualify this candidate, because a promotion terminates the sessions that block replay.
   if (memory.progress.stalls.some(({ cause }) => cause === 'not_responding' || cause === 'login_fails')) return 'failed'

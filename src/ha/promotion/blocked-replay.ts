@@ -17,14 +17,14 @@ import { observation, streamsFrom } from '../local-server.ts'
 import { chooseUpstream } from '../upstream.ts'
 import { type Cycle, did, holdsLock } from '../world.ts'
 
-type Terminator = Pick<Cycle, 'sql' | 'signal' | 'log' | 'journal'>
-type Scope = Terminator &
+type TerminationScope = Pick<Cycle, 'sql' | 'signal' | 'log' | 'journal'>
+type Scope = TerminationScope &
   Pick<Cycle, 'name' | 'view' | 'settings' | 'memory' | 'clock' | 'identity'> &
   Pick<Cycle, 'postgres' | 'actions' | 'alarm' | 'peers'>
 
 /** The grace period lets a short query end, or another standby connect. */
 const GRACE_MS = 250
-const LOOK_MS = 500
+const RECHECK_MS = 500
 /** Wait events of the startup process. With `CONFLICT` a session blocks it, and with `RESTING` it waits for WAL, a delay or the end of a pause. */
 const CONFLICT = /^(RecoveryConflict|relation$|Buffer(Pin|Cleanup)$|ProcSignalBarrier$)/
 const RESTING = /^Recovery(?!Conflict)/
@@ -37,7 +37,9 @@ export async function freeReplayForCommits(c: Scope): Promise<void> {
   const { settings, clock, sql } = c
   const isBusy = (c.actions.running?.kind ?? 'promote') !== 'promote'
   if (settings.paused || settings.standbyCluster || isBusy || c.postgres.state !== 'running') return
-  const leader = holdsLock(c) ? null : dependentLeader(c)
+  // Commits can wait for this replay in two cases: this member holds the lock and is not promoted yet (`leader` is `null`), or it could be a
+  // synchronous standby of `leader` and does not stream from it yet.
+  const leader = holdsLock(c) ? null : leaderThatMayNeedMe(c)
   const seen = holdsLock(c) || leader ? await observation(c) : null
   if (!seen?.inRecovery || (leader && streamsFrom(seen, leader))) return
   const wait = seen.activity?.startupWait ?? ''
@@ -47,19 +49,19 @@ export async function freeReplayForCommits(c: Scope): Promise<void> {
   const mayConflict = CONFLICT.test(wait) || (isUnexplained && sql.serverVersion < 130000)
   // From PostgreSQL 19 on the last step of a promotion can wait for a session too.
   if (!mayConflict && !hasBacklog && (leader || sql.serverVersion < 190000)) return
-  const isAwaited = async (): Promise<boolean> => !leader || (await lacksStandby(c, leader))
-  const wasAwaited = await isAwaited()
+  const doCommitsWait = async (): Promise<boolean> => !leader || (await lacksStandby(c, leader))
+  const didCommitsWait = await doCommitsWait()
   // The next conflict may lie further on in the backlog, and a leader that is not promoted yet may come to need this standby.
-  if (wasAwaited || leader?.data.role !== 'primary') c.alarm.set(later(clock.now(), LOOK_MS))
-  if (!wasAwaited || !mayConflict) return
+  if (didCommitsWait || leader?.data.role !== 'primary') c.alarm.set(later(clock.now(), RECHECK_MS))
+  if (!didCommitsWait || !mayConflict) return
   await clock.sleep(GRACE_MS, c.signal)
   const again = await sql.look(c.signal)
   const standsStill = again.kind === 'observed' && again.observation.replayedLsn === seen.replayedLsn
-  if (standsStill && (await isAwaited())) await terminateBlockers(c, 'unless the standby delay is raised')
+  if (standsStill && (await doCommitsWait())) await terminateBlockers(c, 'unless the standby delay is raised')
 }
 
 export async function terminateBlockers(
-  c: Terminator,
+  c: TerminationScope,
   when: 'always' | 'unless the standby delay is raised',
 ): Promise<void> {
   const pids = await c.sql.unblockReplay(c.signal, when)
@@ -69,7 +71,7 @@ export async function terminateBlockers(
 }
 
 /** The leader, if this member could be its synchronous standby. */
-function dependentLeader(c: Scope): Member | null {
+function leaderThatMayNeedMe(c: Scope): Member | null {
   if (syncMode(c.settings) === 'off' || isNosync(c.identity().tags)) return null
   const [leader, upstream] = [leaderMember(c.view), chooseUpstream(c)]
   return upstream && upstreamName(upstream) === leader?.name ? leader : null
@@ -77,6 +79,6 @@ function dependentLeader(c: Scope): Member | null {
 
 /** A leader that runs Patroni never reports `lacks_standby`, so no session is terminated for it. */
 async function lacksStandby(c: Scope, leader: Member): Promise<boolean> {
-  const [answer] = await askMembers(c, addressesOf([leader]), LOOK_MS)
+  const [answer] = await askMembers(c, addressesOf([leader]), RECHECK_MS)
   return answer?.kind === 'reachable' && answer.lacksStandby === true
 }

@@ -21,17 +21,19 @@ export async function followRemotePrimary(
   c: Follower & Pick<Cycle, 'callbacks'>,
   { lock }: Facts,
 ): Promise<CycleResult> {
-  const isSettled = c.postgres.role === 'standby_leader'
-  // A `sync` key from the time as a primary cluster no longer says which members have all commits.
-  if (isSettled) await forgetPromises(c)
+  const wasStandbyLeader = c.postgres.role === 'standby_leader'
+  // A `sync` key from the time as a primary cluster no longer says which members have all commits, so it is deleted.
+  if (wasStandbyLeader) await forgetPromises(c)
   const isBehind = await remoteIsOnNewerTimeline(c)
   await reloadView(c)
-  const settled = isSettled ? result('standby-leader-with-lock', c.name) : result('standby-leader-had-lock')
-  const outcome = await follow(c, lock === 'won' ? result('standby-leader-by-acquiring') : settled, isBehind)
+  const lockKeptResult = wasStandbyLeader
+    ? result('standby-leader-with-lock', c.name)
+    : result('standby-leader-had-lock')
+  const outcome = await follow(c, lock === 'won' ? result('standby-leader-by-acquiring') : lockKeptResult, isBehind)
   // A member that already streamed from the remote primary needs neither a reload nor a start, so nothing else would run the callback for its
   // new role.
-  const isInPlace = !c.actions.running && holdsLock(c) && chooseUpstream(c)?.kind === 'remote'
-  if (isInPlace && c.postgres.role !== 'standby_leader') {
+  const alreadyFollowsRemote = !c.actions.running && holdsLock(c) && chooseUpstream(c)?.kind === 'remote'
+  if (alreadyFollowsRemote && c.postgres.role !== 'standby_leader') {
     c.postgres.becomes('standby_leader')
     c.callbacks.fire('on_role_change', 'standby_leader')
   }

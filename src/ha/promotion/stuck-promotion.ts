@@ -27,6 +27,7 @@ import { terminateBlockers } from './blocked-replay.ts'
  */
 const BLOCKED_MS = 1000
 
+/** The duty of a leader whose promotion has been requested, but whose server is still in recovery. */
 export async function watchPromotion(c: Cycle, { lock }: Facts): Promise<CycleResult> {
   await syncStep(c)
   return (
@@ -56,6 +57,7 @@ async function freeStuckPromotion(c: Cycle): Promise<CycleResult | null> {
   const mayHandOver = handedOverAt === null || elapsedMs(handedOverAt, now) >= STALL_STEP_DOWN_INTERVAL_MS
   if (settings.primaryStallTimeoutMs === 0) return null
   const because = `its promotion makes no progress (wait event: ${seen.activity?.startupWait ?? 'none'})`
+  // `wait` is `null` once replay has stood still for longer than its time limit.
   const wait = boundedWait('stuck replay', since, { settings, now }, because)
   if (wait || !mayHandOver || !(await prepareHandover(c, seen))) {
     noteWait(c, wait ?? endlessWait('successor', because))
@@ -78,8 +80,8 @@ async function prepareHandover(c: SyncScope & SuccessorSearch, seen: Observation
   if (!(await hasUntriedSuccessor(c, { requiredLsn: end, requiredTimeline }))) return false
   // The promotion may have finished while the other members were asked.
   c.sql.forgetObservation()
-  const again = await observation(c)
-  return again?.inRecovery === true && again.replayedLsn === seen.replayedLsn
+  const latest = await observation(c)
+  return latest?.inRecovery === true && latest.replayedLsn === seen.replayedLsn
 }
 
 /**

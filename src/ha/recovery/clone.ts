@@ -109,10 +109,10 @@ export function fateOfOldData(
   signal: AbortSignal,
 ): Promise<OldDataFate> {
   const { divergence, wal } = ha.memory
-  const doubt = {
+  const retention = {
     mayHoldRealData: keepsOldData || mayHoldRealData(divergence.judged?.verdict) || isWalUnreadable(wal.doubt),
   }
-  return ha.copies.fateOfOldData({ ...cloneRequest(ha, source, options), ...doubt }, signal)
+  return ha.copies.fateOfOldData({ ...cloneRequest(ha, source, options), ...retention }, signal)
 }
 
 export function cloneText(source: Upstream | null, leaderName: string | null): string {
@@ -136,6 +136,7 @@ export async function cloneAndFollow(
   const leaderName = memory.store.view?.leader?.name ?? null
   const text = cloneText(source, leaderName)
   noteNewData(memory)
+  // In the synchronous modes the copy gets the incomplete-WAL marker (`doubt`), which says that it may lack commits that this member has confirmed.
   const doubt = syncMode(memory.settings) === 'off' ? null : NEW_COPY
   const request = cloneRequest(ha, source, options)
   const cloned = await copies.make({ ...request, doubt }, signal)
@@ -146,13 +147,15 @@ export async function cloneAndFollow(
     return false
   }
   log.info(`bootstrapped ${text}`)
-  // A comparison with the source would only delay the first cycle, and the member cannot vote until that cycle has ended.
+  // A fresh copy cannot have diverged from its source, so it is recorded as compared. A real comparison would only delay the first cycle, and the
+  // member cannot vote until that cycle has ended.
   if (source) noteCleared(memory, termOf(source))
   dataDirectory.forgetSystemIdentifier()
   const fresh = await freshCycle(ha, signal)
-  // The `sync` key names a member, not its disk. So the new copy may lack commits that this member confirmed with its old data directory.
-  const isInherited = fresh ? isReliedOn(fresh, ha.name) : syncMode(memory.settings) !== 'off'
-  await setDoubt(ha, isInherited ? NEW_COPY : null)
+  // The marker stays only if the `sync` key counts on this member. That key names a member, not its disk, so the new copy may lack commits that this
+  // member confirmed with its old data directory.
+  const isInSyncKey = fresh ? isReliedOn(fresh, ha.name) : syncMode(memory.settings) !== 'off'
+  await setDoubt(ha, isInSyncKey ? NEW_COPY : null)
   const upstream = fresh ? chooseUpstream(fresh) : source
   const role = fresh?.settings.standbyCluster && holdsLock(fresh) ? 'standby_leader' : 'replica'
   await lifecycle.follow({ upstream, role, timeoutMs: null, reload: false }, signal)

@@ -21,6 +21,10 @@ import { checkWalBeforeStart, type WalCheckScope } from './wal-check.ts'
 
 type RejoinScope = RepairScope & WalCheckScope & Pick<Cycle, 'configuration' | 'alarm' | 'fence' | 'sql'>
 
+/**
+ * Begins the next repair that the stopped server's data need, such as crash recovery or a rewind. If they need none, it starts the server as a
+ * standby.
+ */
 export async function rejoin(c: RejoinScope, facts: Facts): Promise<CycleResult> {
   // This server will take no writes, and a fence that stayed armed could reset its host.
   await c.fence.disable()
@@ -41,6 +45,7 @@ export async function rejoin(c: RejoinScope, facts: Facts): Promise<CycleResult>
  * is started again.
  */
 export async function leaveStopped(c: RejoinScope, facts: Facts): Promise<CycleResult> {
+  // `idle`: this member still holds the leader lock, although its server is not running.
   if (facts.lock === 'idle') return deleteLock(c, c.signal, null).then(() => result('paused-lock-removed-not-running'))
   const isRewinding =
     c.memory.divergence.lastRepair === 'rewound' || (!repairAwaitsResume(c) && mayNeedRepair(c.memory))
@@ -64,14 +69,14 @@ async function startAsStandby(c: RejoinScope): Promise<CycleResult> {
     c.alarm.set(memory.start.againAt)
     return result('start-failed')
   }
-  const begun = startResult(c)
+  const startingResult = startResult(c)
   const role = hasLock && settings.standbyCluster ? 'standby_leader' : 'replica'
   // A server that is about to be promoted has no upstream.
   const upstream = hasLock && role === 'replica' ? null : chooseUpstream(c, { isStart: true })
   const timeoutMs = (hasLock && settings.primaryStartTimeoutMs) || null
   if (!hasLock && syncMode(settings) !== 'off') await resetNames(c, 'release commits')
   noteStartOrdered(memory)
-  return beginOrBusy(c, longAction('start-replica'), begun, async (signal) => {
+  return beginOrBusy(c, longAction('start-replica'), startingResult, async (signal) => {
     const { wal } = await checkWalBeforeStart(c, 'standby', signal)
     await saveUnreplayedWal(c, wal, signal)
     const outcome = await c.lifecycle.follow({ upstream, role, timeoutMs, reload: false }, signal)

@@ -18,9 +18,9 @@ import { previewStandbys } from '../leadership/succession/preview.ts'
 import type { Cycle } from '../world.ts'
 
 /** A switchover waits this long for a login, plus the time of the network. A slower login proves nothing, so the switchover goes ahead. */
-const PATIENCE_MS = 1000
+const LOGIN_LIMIT_MS = 1000
 
-type Asker = Pick<Cycle, 'name' | 'view' | 'settings' | 'clock' | 'signal'> & {
+type CheckScope = Pick<Cycle, 'name' | 'view' | 'settings' | 'clock' | 'signal'> & {
   readonly peers: Pick<Peers, 'rehearse' | 'roundTripMs'>
 }
 
@@ -29,7 +29,7 @@ type Asker = Pick<Cycle, 'name' | 'view' | 'settings' | 'clock' | 'signal'> & {
  * be its synchronous standby. A manual failover is never checked, so it remains a way out.
  */
 export async function checkSuccessors(
-  c: Asker,
+  c: CheckScope,
   { candidate, site }: Pick<FailoverRequest, 'candidate' | 'site'>,
 ): Promise<SuccessorCheck> {
   const { view } = c
@@ -48,17 +48,18 @@ export async function checkSuccessors(
     .filter((_, at) => reasons[at] === null)
     .sort((a, b) => isLocal(b) - isLocal(a) || failoverPriority(b.data.tags) - failoverPriority(a.data.tags))
   const because = reasons.filter((reason) => reason !== null).join('; ')
+  // `name`: only some successors could commit, so the switchover has to name the best of those as its candidate.
   return best ? { kind: 'name', candidate: best.name, because } : { kind: 'refused', because }
 }
 
-async function whyNoStandby(c: Asker, successor: string): Promise<string | null> {
+async function whyNoStandby(c: CheckScope, successor: string): Promise<string | null> {
   const names = previewStandbys(c, successor, '')
   const standbys = c.view.members.filter(({ name, data }) => names.includes(name) && data.state !== 'stopped')
   const isOwn = ({ name }: Member): boolean => name === c.name
   const refusals: RehearsedLogin[] = []
   // One login that is not refused is enough. This member's own comes first, so that a healthy cluster asks no other agent.
   for (const group of [standbys.filter(isOwn), standbys.filter((one) => !isOwn(one))]) {
-    for (const login of await Promise.all(group.map((standby) => freshLogin(c, standby, successor)))) {
+    for (const login of await Promise.all(group.map((standby) => tryReplicationLogin(c, standby, successor)))) {
       if (!login || !barsStream(login)) return null
       refusals.push(login)
     }
@@ -68,12 +69,12 @@ async function whyNoStandby(c: Asker, successor: string): Promise<string | null>
   return `${successor} would take no commits in strict mode, because ${namesText(standbys.map(({ name }) => name))} cannot log in to it for replication: ${errors}`
 }
 
-async function freshLogin(
-  { peers, clock, signal }: Asker,
+async function tryReplicationLogin(
+  { peers, clock, signal }: CheckScope,
   { name, data: { apiUrl } }: Member,
   successor: string,
 ): Promise<RehearsedLogin | null> {
   if (apiUrl === null) return null
-  const limitMs = withDistance(withDistance(PATIENCE_MS, 'login', peers), 'request', peers)
+  const limitMs = withDistance(withDistance(LOGIN_LIMIT_MS, 'login', peers), 'request', peers)
   return withBudget(clock, limitMs, signal, (budget) => peers.rehearse({ name, apiUrl }, successor, budget))
 }

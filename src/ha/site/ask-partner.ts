@@ -31,14 +31,18 @@ export function askPartner(
   onFailure: (address: string, reason: string) => void = () => {},
 ): Promise<readonly Finding[]> {
   return withBudget(c.clock, PARTNER_ANSWER_MS, c.signal, ({ signal }) => {
-    const own = ownSite(c, signal)
+    const own = readOwnSiteFacts(c, signal)
     const questions = servers.map((server) => askServer(c, server, own, onFailure, signal))
     const all = Promise.all(questions)
     return Promise.race([all, ...questions.map((one) => one.then((it) => (it.kind === 'promoted' ? [it] : all)))])
   })
 }
 
-async function ownSite({ view, settings, dataDirectory }: PartnerScope, signal: AbortSignal): Promise<OwnSite> {
+/** Gathers this site's identity and timeline history, with which the partner's answers are compared. */
+async function readOwnSiteFacts(
+  { view, settings, dataDirectory }: PartnerScope,
+  signal: AbortSignal,
+): Promise<OwnSite> {
   const control = await dataDirectory.controlData(signal)
   const last = controlTimeline(control)
   const switches = last > 1 ? ((await dataDirectory.timelineHistory(last))?.switches ?? []) : []
@@ -67,12 +71,12 @@ async function askServer(
   let acceptsConnections = false
   // The TCP probe is not awaited, because on a dead host it takes as long as the login below.
   void probes.accepts(server.host, Number(server.port), signal).then(
-    (does) => (acceptsConnections = does),
+    (accepts) => (acceptsConnections = accepts),
     () => false,
   )
   const [own, source] = await Promise.all([ownFacts, recovery.rewindSource(upstream, signal)])
   if (source.kind === 'unreachable') onFailure(address, source.reason)
-  const told = needsHistory({ source, acceptsConnections }) ? await recovery.historyOf(upstream, signal) : null
-  const history = typeof told === 'string' ? null : told
+  const historyAnswer = needsHistory({ source, acceptsConnections }) ? await recovery.historyOf(upstream, signal) : null
+  const history = typeof historyAnswer === 'string' ? null : historyAnswer
   return { address, ...findingOf({ acceptsConnections, source, history }, own) }
 }

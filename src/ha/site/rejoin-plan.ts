@@ -1,9 +1,9 @@
-/*
- * Decides a member's part in `demote-cluster --rejoin`: it stops its server, sets its data aside, and adds its name to
- * `standby_cluster.rejoined`. It then copies the partner like any empty member. This module is pure.
- *
- * Invariant: a member that is not in that list neither starts nor copies. So any data that it has is from before the rejoin, and an agent
- * that is killed between the steps repeats them safely. Nothing is rewound: both sites may have used one timeline ID.
+/**
+ * After its standby cluster (the partner) was promoted, a former primary site rejoins as a standby cluster with `demote-cluster --rejoin`. This pure
+ * module decides a member's part in that: it stops its server, sets its data aside, and adds its name to `standby_cluster.rejoined`. It then copies
+ * the partner like any empty member.
+ * Invariant: a member that is not in that list neither starts nor copies. So any data that it has is from before the rejoin, and an agent that is
+ * killed between the steps repeats them safely. Nothing is rewound: both sites may have used one timeline ID.
  */
 import type { ClusterView } from '../../cluster/keys/view.ts'
 import { rejoinedMembers, upgradedPartner } from '../../cluster/partner-site.ts'

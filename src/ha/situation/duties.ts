@@ -1,3 +1,6 @@
+// The table of duties: for each situation that a member can be in, what the agent does in this cycle. The cycle determines the situation
+// (situation.ts) and runs that row.
+
 import { leaderMember } from '../../cluster/keys/view.ts'
 import { later } from '../../cluster/time.ts'
 import { continueBootstrap } from '../bootstrap/bootstrap.ts'
@@ -36,7 +39,7 @@ type Step<Outcome> = (c: Cycle, facts: Survey) => Promise<Outcome> | Outcome
 interface Duty {
   /** The situation and the duty in words, for the manual. */
   readonly says: string
-  /** Steps that may end the situation. The first that returns a result takes the place of `does`. */
+  /** Checks that run first, in order. If one returns a result, that ends the duty, and `does` is not run. */
   readonly unless?: readonly Step<CycleResult | null>[]
   readonly does: Step<CycleResult>
 }

@@ -18,35 +18,36 @@ export const CATCH_UP_MS = 1000
 /**
  * Carries out the planner's steps towards `goal`, and queries the server again before each. The goal stays fixed during the call, so that standbys
  * cannot keep displacing each other.
- * @returns whether the setting has changed, and the key could not follow yet
+ * @returns `true` if `synchronous_standby_names` was changed, but the `sync` key still waits for a standby to catch up
  */
 export async function reconcile(c: SyncScope, policy: Policy, goal: Setting): Promise<boolean> {
-  let hasAssigned = false
-  const advance = async (): Promise<boolean> => {
+  let hasChangedSetting = false
+  // Returns `false` while a newly listed standby is still catching up, so that the poll below runs the steps again.
+  const runSteps = async (): Promise<boolean> => {
     while (!c.signal.aborted) {
-      const seen = await observeSync(c)
-      if (!seen) break
+      const observed = await observeSync(c)
+      if (!observed) break
       // Without a readable `sync` key every member may be elected. So a missing key gets a warning, unless this primary has named no voter.
       const { leader } = c.view.sync
       const isKeyExpected = leader !== null || Boolean(c.memory.sync.key?.voters.size)
       const key = trustedKey(c)
       noteSync(c.memory, { key })
       const isKeyStored = isStored(c, key)
-      const step = nextStep({ ...policy, ...seen, goal, key, isKeyStored })
+      const step = nextStep({ ...policy, ...observed, goal, key, isKeyStored })
       if (step.kind === 'revoke')
         c.log.warning(
-          `The sync key allows a failover to (${key.voters.print()}) with quorum ${key.quorum}, which could lose commits under synchronous_standby_names = '${seen.text}'. These standbys leave the key until they have caught up`,
+          `The sync key allows a failover to (${key.voters.print()}) with quorum ${key.quorum}, which could lose commits under synchronous_standby_names = '${observed.text}'. These standbys leave the key until they have caught up`,
         )
       else if (!isKeyStored && isKeyExpected)
         c.log.warning(`The sync key (leader ${leader ?? 'none'}) is not what this primary last wrote: rewriting it`)
       if ('key' in step) {
-        if (!(await publish(c, policy, step.key))) break
+        if (!(await writeKeyAndLog(c, policy, step.key))) break
       } else if ('setting' in step) {
-        // The reload has not taken effect, so the next cycle goes on from here.
-        if (hasAssigned) break
-        hasAssigned = true
+        // The planner asks for a second change of the setting, so the reload has not taken effect. The next cycle goes on from here.
+        if (hasChangedSetting) break
+        hasChangedSetting = true
         await assignNames(c, step.setting)
-      } else if (step.kind === 'await catch-up' && !seen.inRecovery) {
+      } else if (step.kind === 'await catch-up' && !observed.inRecovery) {
         c.sql.forgetObservation()
         return false
       } else break
@@ -54,13 +55,13 @@ export async function reconcile(c: SyncScope, policy: Policy, goal: Setting): Pr
     return true
   }
   const polling = { everyMs: POLL_MS, limitMs: insideCycleMs(c, CATCH_UP_MS), signal: c.signal }
-  if (await pollUntil(c.clock, polling, advance)) return false
+  if (await pollUntil(c.clock, polling, runSteps)) return false
   c.log.info(`The sync key waits for proof that (${goal.names.print()}) have all acknowledged commits`)
-  return hasAssigned
+  return hasChangedSetting
 }
 
 /** Writes the `sync` key and logs the change. Outside tools match the INFO messages, so their wording must stay. */
-async function publish(c: SyncScope, { isQuorum }: Policy, { voters, quorum }: Key): Promise<boolean> {
+async function writeKeyAndLog(c: SyncScope, { isQuorum }: Policy, { voters, quorum }: Key): Promise<boolean> {
   const isNew = c.view.sync.leader === null
   if ((await writeSync(c, c.name, voters, quorum)) !== 'done') {
     c.log.warning('Could not write the sync key. The synchronous standbys stay as they are until the next cycle')

@@ -18,6 +18,7 @@ export type StandbyCondition =
   | { readonly kind: 'replaced' }
   /** The standby has stalled for so long that it counts as disconnected. */
   | { readonly kind: 'removed' }
+  /** The standby has caught up after a stall, and stays second choice until `until`. */
   | { readonly kind: 'probation'; readonly until: Instant }
 
 export interface StandbyProgress {
@@ -48,6 +49,7 @@ export interface ProgressFacts {
   readonly members: readonly string[]
   /** Members that have stopped answering the heartbeats of fast failover. */
   readonly lostVoters?: readonly string[]
+  /** After a stall of this length a standby is replaced, if another one is ahead of it and makes progress. */
   readonly replaceAfterMs: number
   /**
    * After a stall of this length a standby is dropped even if no other can replace it. This is longer than `replaceAfterMs`, because commits may
@@ -63,28 +65,28 @@ export interface ProgressFacts {
 export function judgeStandbys(before: ReplicationProgress | null, facts: ProgressFacts): ReplicationProgress {
   // A standby that disconnects keeps its entry, so that it cannot clear a stall by reconnecting.
   const standbys = new Map<string, StandbyProgress>()
-  for (const [name, known] of before?.standbys ?? [])
-    if (known.condition.kind !== 'healthy' && facts.members.includes(name))
-      standbys.set(name, { ...known, waiting: null })
+  for (const [name, previous] of before?.standbys ?? [])
+    if (previous.condition.kind !== 'healthy' && facts.members.includes(name))
+      standbys.set(name, { ...previous, waiting: null })
   for (const sample of facts.standbys) {
-    const known = before?.standbys.get(sample.name)
-    const continued = known?.lsn === sample.lsn ? known.waiting : null
+    const previous = before?.standbys.get(sample.name)
+    const unbrokenWait = previous?.lsn === sample.lsn ? previous.waiting : null
     const waiting =
       sample.lsn < facts.primaryLsn
-        ? { since: continued?.since ?? facts.now, samples: (continued?.samples ?? 0) + 1 }
+        ? { since: unbrokenWait?.since ?? facts.now, samples: (unbrokenWait?.samples ?? 0) + 1 }
         : null
     const condition: StandbyCondition =
-      before && known
-        ? (stall(sample, waiting, before, facts) ??
-          loss(sample, facts) ??
-          recovery(known.condition, sample, before, facts))
+      before && previous
+        ? (conditionIfStalled(sample, waiting, before, facts) ??
+          conditionIfAgentLost(sample, facts) ??
+          conditionAfterProgress(previous.condition, sample, before, facts))
         : { kind: 'healthy' }
     standbys.set(sample.name, { lsn: sample.lsn, waiting, condition })
   }
   return { primaryLsn: facts.primaryLsn, standbys }
 }
 
-function stall(
+function conditionIfStalled(
   sample: StandbySample,
   waiting: StandbyProgress['waiting'],
   before: ReplicationProgress,
@@ -107,7 +109,7 @@ function stall(
  * A standby that misses the heartbeats of fast failover is only replaced by another, because its agent may be all that is gone. To be dropped
  * without a replacement it must have stalled as well.
  */
-function loss(sample: StandbySample, facts: ProgressFacts): StandbyCondition | null {
+function conditionIfAgentLost(sample: StandbySample, facts: ProgressFacts): StandbyCondition | null {
   const isLost = sample.isListed && facts.lostVoters?.includes(sample.name)
   return isLost && hasReplacement(sample, facts) ? { kind: 'replaced' } : null
 }
@@ -116,7 +118,7 @@ function hasReplacement(sample: StandbySample, { lostVoters = [], standbys }: Pr
   return standbys.some(({ name, lsn, isListed }) => !isListed && lsn >= sample.lsn && !lostVoters.includes(name))
 }
 
-function recovery(
+function conditionAfterProgress(
   condition: StandbyCondition,
   sample: StandbySample,
   before: ReplicationProgress,

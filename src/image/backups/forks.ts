@@ -1,3 +1,5 @@
+// Chooses the backup and the timeline for a clone, if the source's archive has several histories because of a point-in-time recovery (PITR).
+
 import { backupForPoint, pointText, type RecoveryPoint, timelineLeftBefore } from '../../backup/core/recovery-point.ts'
 import type { Backup } from '../../backup/core/repository.ts'
 import { backupsLeadingTo, knownTimelines, type TimelineFacts } from '../../backup/core/timelines.ts'
@@ -22,8 +24,8 @@ export async function whyAmbiguous(
     const history = await read(`${timeline.toString(16).toUpperCase().padStart(8, '0')}.history`)
     if (history === null) break
     const found = readPitr(history.trim().split('\t').at(-1) ?? '')
-    const isShared = (found?.forkMs ?? 0) > atMs
-    if (found && !isShared)
+    const isForkAfterTarget = (found?.forkMs ?? 0) > atMs
+    if (found && !isForkAfterTarget)
       return `timeline ${timeline} began with a recovery to an earlier state, so the archive has two histories. Set CLONE_TARGET_TIMELINE to ${timeline - 1} for a time before that recovery was made, or to latest for a time after it. If a copy has archived that timeline, latest is the copy's`
   }
   return null
@@ -35,10 +37,10 @@ export async function whyAmbiguous(
  * @returns the backup from which PostgreSQL can recover to `point`, or why there is none
  */
 export function backupAlong(facts: TimelineFacts, point: RecoveryPoint, given: string): Backup | string {
-  const followed = given === 'current' ? null : (parseTimeline(Number(given)) ?? knownTimelines(facts)[0] ?? null)
-  if (followed === null) return backupForPoint(facts.backups, point)
-  const left = given === '' ? timelineLeftBefore(facts, followed, point) : null
-  return left === null
-    ? backupForPoint(backupsLeadingTo(facts, followed), point)
-    : `${pointText(point)} may be in two histories. Set CLONE_TARGET_TIMELINE to ${left} for the data that a recovery has left behind, or to latest for those after it`
+  const targetTimeline = given === 'current' ? null : (parseTimeline(Number(given)) ?? knownTimelines(facts)[0] ?? null)
+  if (targetTimeline === null) return backupForPoint(facts.backups, point)
+  const abandonedTimeline = given === '' ? timelineLeftBefore(facts, targetTimeline, point) : null
+  return abandonedTimeline === null
+    ? backupForPoint(backupsLeadingTo(facts, targetTimeline), point)
+    : `${pointText(point)} may be in two histories. Set CLONE_TARGET_TIMELINE to ${abandonedTimeline} for the data that a recovery has left behind, or to latest for those after it`
 }

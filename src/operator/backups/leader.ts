@@ -20,7 +20,7 @@ export interface Leader {
 
 /** The agent may have to read its repository before it answers. */
 const REPORT_MS = 10_000
-const NO_PLACE = 'the cluster has no place for backups: set spec.backup'
+const NO_REPOSITORY = 'the cluster has no place for backups: set spec.backup'
 
 /**
  * Finds the member that the cluster's status names as the leader.
@@ -50,13 +50,14 @@ export async function askForReport(scope: Scope, cluster: JsonObject, leader: Le
     if (!(error instanceof RefusedError) || error.status !== 404)
       return { kind: 'unknown', reason: `${textAt(leader.pod, 'metadata', 'name')} does not tell of its backups` }
   }
-  // In a rolling update, the leader is the last to get a newly configured repository. So its 404 for `GET /backups` may be temporary.
-  const set = await readObject(
+  // The leader answered 404, so it has no backup repository. That may be temporary, because in a rolling update the leader is the last to get a newly
+  // configured one. The refusal is final only if the operator has processed the current manifest and the pod template names no repository.
+  const statefulSet = await readObject(
     scope,
     { apiVersion: 'apps/v1', kind: 'StatefulSet' },
     textAt(cluster, 'metadata', 'name'),
   )
-  return isObserved(cluster) && !hasAddress(await readPlace(scope, mapAt(set, 'spec', 'template')))
-    ? { kind: 'refused', reason: NO_PLACE }
+  return isObserved(cluster) && !hasAddress(await readPlace(scope, mapAt(statefulSet, 'spec', 'template')))
+    ? { kind: 'refused', reason: NO_REPOSITORY }
     : { kind: 'unknown', reason: 'the leader makes no backups yet' }
 }

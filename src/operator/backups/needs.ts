@@ -25,8 +25,8 @@ export async function whyNoBackupSection({
   const problems = await Promise.all([
     ...backup.secrets.map((one) => secretProblem(scope, one)),
     backup.claim === null ? null : claimProblem(scope, backup.claim),
-    readPlace(scope, sources).then((place) => {
-      const name = Object.keys(place).find((one) => namesPlace(one) && place[one] !== '')
+    readPlace(scope, sources).then((repositoryVariables) => {
+      const name = Object.keys(repositoryVariables).find((one) => namesPlace(one) && repositoryVariables[one] !== '')
       return name === undefined
         ? null
         : `spec.envFrom, pod_environment_configmap or pod_environment_secret has ${name} beside spec.backup: configure backups in one of the two ways`

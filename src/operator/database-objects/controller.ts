@@ -18,7 +18,7 @@ interface Deps extends Omit<Scope, 'budget'> {
   readonly namespaces: readonly string[]
 }
 
-interface Known {
+interface TrackedDatabase {
   readonly object: ObjectName
   readonly cluster: string
   /** Changes with the object's UID and `spec`, but not with its status. */
@@ -32,14 +32,21 @@ const RETRY_MS = { first: 2000, most: 60_000 }
 /** Each worker takes two of a cluster's connections, and a failover makes all Databases of that cluster due at once. */
 const WORKERS = 2
 
-/** Schedules the reconciles of Databases. It has its own workers, so that no team's database can delay or fail the reconcile of a cluster. */
+/**
+ * Schedules the reconciles of `Database` objects, the custom resources with which teams ask for a database in a cluster. One is due when it or its
+ * cluster changes, and again after a backoff until it is `Ready`. The controller has its own workers, so that no team's database can delay or fail
+ * the reconcile of a cluster.
+ */
 export class DatabaseController {
   readonly #deps: Deps
   readonly #queue: WorkQueue<ObjectName>
-  readonly #known = new Map<string, Known>()
+  readonly #databases = new Map<string, TrackedDatabase>()
   /** Holds the reconciles under way, with the key of their cluster. */
   readonly #running = new Map<AbortController, string>()
-  /** Holds, for each cluster that this operator manages, the part that matters for its Databases. */
+  /**
+   * For each cluster that this operator manages, its current primary, and in `rest` a fingerprint of the other fields whose change makes its
+   * Databases due.
+   */
   readonly #clusters = new Map<string, { readonly primary: string; readonly rest: string }>()
 
   constructor(deps: Deps) {
@@ -49,7 +56,7 @@ export class DatabaseController {
       workers: WORKERS,
       groupOf: ({ namespace }) => namespace,
       restMs: durationMs(deps.settings.resync_period) ?? 1_800_000,
-      work: (object, signal) => this.#stoppably(object, signal),
+      work: (object, signal) => this.#reconcileAbortably(object, signal),
     })
   }
 
@@ -69,7 +76,7 @@ export class DatabaseController {
       for (const [stop, cluster] of this.#running) if (cluster === key) stop.abort()
     if (seen === undefined) this.#clusters.delete(key)
     else this.#clusters.set(key, seen)
-    for (const known of this.#known.values()) if (known.cluster === key) this.wake(known.object, 'routine')
+    for (const known of this.#databases.values()) if (known.cluster === key) this.wake(known.object, 'routine')
   }
 
   /** @param object a Database */
@@ -82,46 +89,46 @@ export class DatabaseController {
     }
     const { uid, generation } = mapAt(object, 'metadata')
     const version = JSON.stringify([uid, generation])
-    if (this.#known.get(key)?.version === version) return
+    if (this.#databases.get(key)?.version === version) return
     const cluster = keyOf(clusterOf(object))
-    this.#known.set(key, { object: { namespace, name }, cluster, version, retryMs: RETRY_MS.first })
+    this.#databases.set(key, { object: { namespace, name }, cluster, version, retryMs: RETRY_MS.first })
     this.wake({ namespace, name }, isObserved(object) ? 'routine' : 'progress')
   }
 
   /** Makes this Database due, if it exists. */
   wake(object: ObjectName, lane: Lane = 'progress'): void {
-    const known = this.#known.get(keyOf(object))
+    const known = this.#databases.get(keyOf(object))
     if (!known) return
     known.retryMs = RETRY_MS.first
     this.#queue.add(keyOf(object), known.object, lane)
   }
 
   #forget(key: string): void {
-    this.#known.delete(key)
+    this.#databases.delete(key)
     this.#queue.remove(key)
   }
 
-  async #stoppably(named: ObjectName, signal: AbortSignal): Promise<number | null> {
+  async #reconcileAbortably(named: ObjectName, signal: AbortSignal): Promise<number | null> {
     const stop = new AbortController()
     const abort = (): void => stop.abort()
     signal.addEventListener('abort', abort)
-    this.#running.set(stop, this.#known.get(keyOf(named))?.cluster ?? '')
+    this.#running.set(stop, this.#databases.get(keyOf(named))?.cluster ?? '')
     try {
-      return await this.#work(named, stop.signal)
+      return await this.#reconcile(named, stop.signal)
     } finally {
       signal.removeEventListener('abort', abort)
       this.#running.delete(stop)
     }
   }
 
-  async #work(named: ObjectName, signal: AbortSignal): Promise<number | null> {
+  async #reconcile(named: ObjectName, signal: AbortSignal): Promise<number | null> {
     const { clock, log } = this.#deps
     const scope = { ...this.#deps, budget: budgetOf(clock, RECONCILE_MS, signal) }
-    const known = this.#known.get(keyOf(named))
+    const known = this.#databases.get(keyOf(named))
     try {
       const object = await readObject({ ...scope, namespace: named.namespace }, DATABASE, named.name)
       // No watch reports what was deleted between two watches.
-      if (!object && this.#known.get(keyOf(named)) === known) this.#forget(keyOf(named))
+      if (!object && this.#databases.get(keyOf(named)) === known) this.#forget(keyOf(named))
       const state = object && (await this.#stateOf(scope, object))
       if (!object || !state || signal.aborted) return null
       await reportState(scope, object, state)

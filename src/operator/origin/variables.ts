@@ -1,5 +1,6 @@
-/*
- * Reads and writes objects, Secrets and ConfigMaps in one namespace, for callers that treat any failure of the API server as an exception.
+/**
+ * Reads and writes objects, Secrets and ConfigMaps in one namespace, for callers that treat any failure of the API server as an exception. From those
+ * it also computes a pod's environment as the kubelet would, because the variables say where the cluster's backups are.
  */
 import type { Json, JsonObject } from '../../cluster/text/json.ts'
 import type { Budget } from '../../ports/clock.ts'
@@ -93,6 +94,7 @@ export async function readEnvironment(scope: Scope, pod: Json): Promise<Variable
 /** Expansion is limited, because variables that refer to each other could grow exponentially. */
 const VALUE_MAX = 16 * 1024
 
+/** Resolves one `env` entry: a reference to a Secret or ConfigMap, or a text in which `$(NAME)` stands for an earlier variable. */
 async function readValue(scope: Scope, entry: Json, earlier: ReadonlyMap<string, string>): Promise<string | undefined> {
   const { secretKeyRef, configMapKeyRef, fieldRef } = mapAt(entry, 'valueFrom')
   const key = secretKeyRef ?? configMapKeyRef

@@ -12,9 +12,9 @@ import { statefulSetOf } from './stateful-set.ts'
 const LATE_SWITCHOVER_MS = 60_000
 
 /**
- * Carries out one step for the members.
+ * Carries out one step of a rollout: it scales the StatefulSet, deletes a pod so that it is replaced, restarts PostgreSQL, or makes a switchover.
  * @param onRestart called if PostgreSQL was really restarted
- * @returns what went wrong
+ * @returns what went wrong, or `null`
  */
 export async function perform(
   { api, clock, manifest, budget }: ScopeByName & Pick<ReconcileScope, 'clock'>,
@@ -28,9 +28,9 @@ export async function perform(
     case 'wait':
       return null
     case 'scale': {
-      const set = statefulSetOf(manifest)
-      const outcome = await api.merge(set, { spec: { replicas: step.to } }, budget)
-      return outcome.kind === 'done' ? null : troubleOf(set, outcome)
+      const statefulSet = statefulSetOf(manifest)
+      const outcome = await api.merge(statefulSet, { spec: { replicas: step.to } }, budget)
+      return outcome.kind === 'done' ? null : troubleOf(statefulSet, outcome)
     }
     case 'replace': {
       const pod = { apiVersion: 'v1', kind: 'Pod', namespace: manifest.namespace, name: step.pod.name }

@@ -1,3 +1,5 @@
+// Reads a cluster's PersistentVolumeClaims, and stands in for the StatefulSet controller while a WAL volume is being added.
+
 import type { JsonObject } from '../../cluster/text/json.ts'
 import { type Reference, referenceOf, troubleOf } from '../api.ts'
 import { textAt } from '../core/fields.ts'

@@ -7,15 +7,14 @@ import { askUpstream } from '../connection/ask-upstream.ts'
 import type { Context } from '../context.ts'
 import { dataDirectoryModes, exists, syncDirectory } from '../files.ts'
 
-/*
- * With `archive_mode` on, a promotion renames the last segment of the old timeline to `.partial`. Suppose that timeline N begins and ends
- * within one segment, so that its only file is renamed. A WAL sender reads the end of timeline N-1 from timeline N's file, and so can no longer
- * serve it. The newest timeline's file for that segment holds the same WAL, and recovery prefers it. So the agent fetches that file from the
+/**
+ * After two promotions in quick succession, a standby that is behind may be unable to stream. With `archive_mode` on, a promotion renames the last
+ * segment of the old timeline to `.partial`. Suppose that timeline N begins and ends within one segment, so that its only file is renamed. A WAL
+ * sender reads the end of timeline N-1 from timeline N's file, and so can no longer serve it.
+ * The newest timeline's file for that segment (the fork segment) holds the same WAL, and recovery prefers it. So the agent fetches that file from the
  * leader and puts it into the standby's `pg_wal`, as if it came from an archive. In a pause it leaves `pg_wal` alone.
- *
- * Only the part before the last promotion is copied. That part never changes, and from there on the standby can stream.
- * The standby's own WAL must be the beginning of that part: otherwise the copy would hide the standby's diverged commits from whatever reads the
- * newest timeline.
+ * Only the part before the last promotion is copied. That part never changes, and from there on the standby can stream. The standby's own WAL must be
+ * the beginning of that part: otherwise the copy would hide the standby's diverged commits from whatever reads the newest timeline.
  */
 
 const CHUNK_BYTES = 1024 * 1024

@@ -1,4 +1,4 @@
-/* A "turn" makes a server follow a new upstream, or none, by applying new recovery settings. */
+/** Plans how a server gets new recovery settings, so that it follows a new upstream or none. */
 import type { Role } from '../../cluster/instance.ts'
 import type { CallbackName, FollowRequest } from '../../ports/postgres.ts'
 

@@ -86,10 +86,11 @@ const POLL_LATER_MS = 100
 const FAST_POLLING_MS = 10_000
 
 /**
- * Launches a postmaster where none runs. It leads its own session, so it outlives the agent. Every start tries the configured parameters first. The
- * fallback to the last good ones is part of the same start, because a leader gives up its lock after a failed start. The fallback comes only after
- * two failures. The first may be chance, or a standby may have exited because it has just replayed a higher limit of its primary, such as
- * `max_connections`.
+ * Launches a postmaster where none runs. It gets its own process session, so it outlives the agent.
+ * Every start tries the configured parameters first. If the server exits twice, the last parameters that worked are tried. One exit is not enough: it
+ * may be chance, or a standby may just have replayed a higher limit of its primary, such as `max_connections`. The fallback is part of the same
+ * start, because a leader gives up its lock after a failed start.
+ * @param launch the state of this start, through which it can be cancelled
  */
 export async function launchWithFallback(
   parts: LifecycleParts,
@@ -105,12 +106,12 @@ export async function launchWithFallback(
   let replayFailure: string | null = null
   const attempt = async (isRetry: boolean): Promise<StartOutcome | 'exited'> => {
     launch.isRetry = isRetry
-    const isLaunched = await launchServer(parts, { ...request, role }, launch, signal)
-    replayFailure = isLaunched instanceof ReplayFailure ? isLaunched.message : null
-    if (isLaunched instanceof ReplayFailure) return 'exited'
-    if (isLaunched !== true) {
+    const launchResult = await launchServer(parts, { ...request, role }, launch, signal)
+    replayFailure = launchResult instanceof ReplayFailure ? launchResult.message : null
+    if (launchResult instanceof ReplayFailure) return 'exited'
+    if (launchResult !== true) {
       server.enters('start failed')
-      if (isLaunched !== false) cannotStart(parts, isLaunched)
+      if (launchResult !== false) cannotStart(parts, launchResult)
       return 'failed'
     }
     request.launched?.()
@@ -276,8 +277,8 @@ async function waitUntilRunning(
 export function cannotStart({ log, problems }: LifecycleParts, reason: string): void {
   log.error(`PostgreSQL cannot be started: ${reason}`)
   // The random part of a temporary file's name is removed. Otherwise each attempt would be a new problem in the DCS and in the journal.
-  const steady = reason.replace(/\/\.([^/]+)\.[0-9a-f]{12}\.tmp/g, '/$1')
-  problems.report('cannot_start', `PostgreSQL cannot be started: ${steady}`)
+  const stableReason = reason.replace(/\/\.([^/]+)\.[0-9a-f]{12}\.tmp/g, '/$1')
+  problems.report('cannot_start', `PostgreSQL cannot be started: ${stableReason}`)
 }
 
 /**

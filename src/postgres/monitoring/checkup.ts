@@ -19,7 +19,7 @@ const INSUFFICIENT_PRIVILEGE = '42501'
  * `doctor` compares each of these `settings` with the leader's (`setting_differs`), except `fsync` and `full_page_writes`, which must be on
  * everywhere.
  */
-const SERVER = `SELECT split_part(current_setting('server_version'), ' ', 1) AS version,
+const SERVER_QUERY = `SELECT split_part(current_setting('server_version'), ' ', 1) AS version,
   current_setting('server_version_num') AS number, current_setting('dynamic_library_path') AS library_path,
   (SELECT json_object_agg(name, current_setting(name)) FROM pg_settings WHERE name IN ('archive_mode', 'fsync',
     'full_page_writes', 'max_connections', 'max_replication_slots', 'max_wal_senders', 'shared_buffers',
@@ -39,7 +39,7 @@ const SORTS_BY_LOCALE = `!~* '^(c|posix|c[.].*)$'`
  * The query for the recorded and the actual version of the database's default collation. Before PostgreSQL 15 a database records no such version, so
  * the one in `pg_collation` for the same locale is used, which initdb records since 13.
  */
-function ownCollation(version: number): string {
+function defaultCollationQuery(version: number): string {
   return version >= 150000
     ? `SELECT 'default', datcollversion, pg_database_collation_actual_version(oid) FROM pg_database
       WHERE datname = current_database() AND (datlocprovider = 'i' OR datlocprovider = 'c' AND datcollate ${SORTS_BY_LOCALE})`
@@ -53,7 +53,7 @@ function databaseQuery(version: number): string {
     SELECT collname::text, collversion, pg_collation_actual_version(oid) FROM pg_collation
     WHERE (collprovider = 'i' OR collprovider = 'c' AND collcollate ${SORTS_BY_LOCALE}) AND oid IN (
       SELECT unnest(indcollation::oid[]) FROM pg_index UNION SELECT unnest(partcollation::oid[]) FROM pg_partitioned_table)
-    UNION ${ownCollation(version)})
+    UNION ${defaultCollationQuery(version)})
   SELECT to_json(ARRAY(SELECT format('%I in %I (%s, here %s)', name, current_database(), recorded, coalesce(actual, 'none'))
       FROM used WHERE recorded IS NOT NULL AND recorded IS DISTINCT FROM actual)) AS changed,
     EXISTS (SELECT FROM used WHERE recorded IS NULL) AS unversioned,
@@ -84,7 +84,7 @@ export async function checkServer(
       { sql, parameters, limitMs: LIMIT_MS },
       signal,
     )
-  const outcome = await ask(SERVER)
+  const outcome = await ask(SERVER_QUERY)
   if (outcome.kind !== 'rows') return failureText(outcome)
   const [server = {}] = outcome.rows
   const databases = texts(server, 'databases')
@@ -136,17 +136,19 @@ async function readDatabases(
 /** PostgreSQL looks for a bare name along `dynamic_library_path`; since version 18 also for `$libdir/name`. @returns `null`: this role may not check */
 async function missingLibraries(ask: Ask, names: readonly string[], server: SqlRow): Promise<string[] | string | null> {
   if (names.length === 0) return []
-  const short = (name: string): string => name.replace(/^\$libdir\/(?=[^/]+$)/, '')
-  const places = (name: string): readonly string[] => {
-    const sought = Number(textColumn(server, 'number')) >= 180000 ? short(name) : name
+  const withoutLibdir = (name: string): string => name.replace(/^\$libdir\/(?=[^/]+$)/, '')
+  const candidatePaths = (name: string): readonly string[] => {
+    const sought = Number(textColumn(server, 'number')) >= 180000 ? withoutLibdir(name) : name
     const folders = textColumn(server, 'library_path').split(':')
     return sought.includes('/') ? [sought] : folders.map((folder) => `${folder}/${sought}`)
   }
-  const outcome = await ask(MISSING_LIBRARIES, { parameters: [names.flatMap(places)] })
+  const outcome = await ask(MISSING_LIBRARIES, { parameters: [names.flatMap(candidatePaths)] })
   if (outcome.kind === 'error' && outcome.sqlState === INSUFFICIENT_PRIVILEGE) return null
   if (outcome.kind !== 'rows') return failureText(outcome)
   const absent = new Set(outcome.rows.map((row) => textColumn(row, 'name')))
-  return [...new Set(names.filter((name) => places(name).every((place) => absent.has(place))).map(short))]
+  return [
+    ...new Set(names.filter((name) => candidatePaths(name).every((place) => absent.has(place))).map(withoutLibdir)),
+  ]
 }
 
 function texts(row: SqlRow, column: string): readonly string[] {

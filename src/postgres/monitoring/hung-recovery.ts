@@ -3,7 +3,7 @@
  * process then waits for ever for its end-of-recovery checkpoint, also after the disk has room again.
  *
  * Invariant: crash recovery counts as hung only if the startup process and the checkpointer have both waited for an event, without
- * using the CPU, at every look in `IDLE_MS`. In a working crash recovery one of them always computes or waits for the disk.
+ * using the CPU, at every sample in `IDLE_MS`. In a working crash recovery one of them always computes or waits for the disk.
  */
 import { elapsedMs, type Instant } from '../../cluster/time.ts'
 import type { ProcessStat } from '../processes/process-table.ts'
@@ -16,15 +16,19 @@ export interface Idleness {
   readonly since: Instant
 }
 
-/** @param processes the startup process and the checkpointer; `null` for one that is missing or waits for no event @returns `null`: they are not idle */
+/**
+ * Tracks since when both processes have been idle.
+ * @param processes the startup process and the checkpointer; `null` for one that is missing or waits for no event
+ * @returns `null` if they are not idle
+ */
 export function nextIdleness(
   before: Idleness | null,
   processes: readonly (Pick<ProcessStat, 'pid' | 'state' | 'cpuMs'> | null)[],
   now: Instant,
 ): Idleness | null {
   if (!processes.every((one) => one?.state === 'S')) return null
-  const mark = processes.map((one) => `${one?.pid} ${one?.cpuMs}`).join()
-  return before?.mark === mark ? before : { mark, since: now }
+  const fingerprint = processes.map((one) => `${one?.pid} ${one?.cpuMs}`).join()
+  return before?.mark === fingerprint ? before : { mark: fingerprint, since: now }
 }
 
 /**

@@ -18,14 +18,15 @@ const DEFAULT_SEGMENT_BYTES = 16 * 1024 * 1024
 const PG_DATABASE = 1262
 
 /** The REST API's timestamp format: ISO 8601 with a blank, microseconds and the offset. */
-const MOMENT = `'YYYY-MM-DD HH24:MI:SS.USTZH:TZM'`
+const TIMESTAMP_FORMAT = `'YYYY-MM-DD HH24:MI:SS.USTZH:TZM'`
 
 /** Before PostgreSQL 14, processes report their wait events only with `track_activities`. */
 const TRACKED_WAIT = `CASE WHEN pg_catalog.current_setting('track_activities')::bool THEN wait_event ELSE 'untracked' END`
 
 /**
- * `read` adds the few facts that only `pg_database` and `pg_db_role_setting` have. `cache` leaves those out. `avoid` also leaves out the roles of the
- * WAL senders, because a role that the session has not seen yet is read from `pg_authid`.
+ * How far the status query may use system catalogs, which another session can lock. `read` includes the few facts that only `pg_database` and
+ * `pg_db_role_setting` have. `cache` leaves those out, and uses only the session's catalog cache. `avoid` also leaves out the roles of the WAL
+ * senders, because a role that the session has not seen yet is read from `pg_authid`.
  */
 export type CatalogUse = 'read' | 'cache' | 'avoid'
 
@@ -37,7 +38,7 @@ export type CatalogUse = 'read' | 'cache' | 'avoid'
  * session's cache.
  */
 export function observationQuery(version: ServerVersion, catalogs: CatalogUse = 'read'): string {
-  const ofCatalogs = (expression: string): string => (catalogs === 'read' ? expression : 'NULL')
+  const ifCatalogsAreRead = (expression: string): string => (catalogs === 'read' ? expression : 'NULL')
   const since = (first: ServerVersion, expression: string, otherwise: string): string =>
     version >= first ? expression : otherwise
   return `
@@ -47,11 +48,11 @@ SELECT r.in_recovery,
   CASE WHEN r.in_recovery THEN '0/0' ELSE pg_catalog.pg_current_wal_insert_lsn()::text END AS insert_lsn,
   pg_catalog.pg_last_wal_receive_lsn()::text AS received_lsn,
   pg_catalog.pg_last_wal_replay_lsn()::text AS replayed_lsn,
-  pg_catalog.to_char(pg_catalog.pg_last_xact_replay_timestamp(), ${MOMENT}) AS replayed_at,
+  pg_catalog.to_char(pg_catalog.pg_last_xact_replay_timestamp(), ${TIMESTAMP_FORMAT}) AS replayed_at,
   CASE WHEN r.in_recovery THEN pg_catalog.pg_is_wal_replay_paused() ELSE false END AS replay_paused,
   r.in_recovery AND EXISTS (SELECT FROM pg_catalog.pg_stat_get_activity(NULL)
     WHERE wait_event = 'RecoveryApplyDelay') AS replay_delayed,
-  pg_catalog.to_char(pg_catalog.pg_postmaster_start_time(), ${MOMENT}) AS started_at,
+  pg_catalog.to_char(pg_catalog.pg_postmaster_start_time(), ${TIMESTAMP_FORMAT}) AS started_at,
   w.status AS receiver_status, w.slot_name::text AS receiver_slot,
   CASE WHEN w.receive_start_lsn <= pg_catalog.pg_last_wal_replay_lsn() THEN w.received_tli END AS receiver_timeline,
   w.latest_end_lsn::text AS receiver_latest_end, w.conninfo AS receiver_conninfo,
@@ -68,11 +69,11 @@ SELECT r.in_recovery,
     'failed_file', last_failed_wal, 'failed_at', pg_catalog.date_part('epoch', last_failed_time),
     'segment_bytes', pg_catalog.pg_size_bytes(pg_catalog.current_setting('wal_segment_size')))
     FROM pg_catalog.pg_stat_archiver, pg_catalog.current_setting('archive_mode') m(mode)) AS archiver,
-  CASE WHEN NOT r.in_recovery THEN ${ofCatalogs(writeLimitQuery(version))} END AS write_limit,
+  CASE WHEN NOT r.in_recovery THEN ${ifCatalogsAreRead(writeLimitQuery(version))} END AS write_limit,
   clients.*, others.*, pg_catalog.date_part('epoch', pg_catalog.clock_timestamp()) AS server_time,
   pg_catalog.txid_snapshot_xmax(pg_catalog.txid_current_snapshot())::text AS next_xid,
-  ${since(150000, ofCatalogs('(SELECT pg_catalog.sum(pg_catalog.pg_stat_get_db_sessions(oid)) FROM pg_catalog.pg_database)'), 'NULL')}::text AS sessions,
-  ${since(150000, ofCatalogs('(SELECT pg_catalog.sum(checksum_failures) FROM pg_catalog.pg_stat_database)'), 'NULL')}::text AS checksum_failures,
+  ${since(150000, ifCatalogsAreRead('(SELECT pg_catalog.sum(pg_catalog.pg_stat_get_db_sessions(oid)) FROM pg_catalog.pg_database)'), 'NULL')}::text AS sessions,
+  ${since(150000, ifCatalogsAreRead('(SELECT pg_catalog.sum(checksum_failures) FROM pg_catalog.pg_stat_database)'), 'NULL')}::text AS checksum_failures,
   (SELECT coalesce(pg_catalog.json_agg(s), '[]'::json) FROM (
     SELECT pid, application_name, ${catalogs === 'avoid' ? 'NULL' : 'pg_catalog.pg_get_userbyid(usesysid)'} AS user_name, client_addr, w.state, sync_state,
       (SELECT pg_catalog.min(slot_name::text) FROM pg_catalog.pg_get_replication_slots() WHERE active_pid = pid) AS slot_name,
@@ -119,7 +120,10 @@ export function readTransaction(row: SqlRow): OpenTransaction {
   }
 }
 
-/** What the agent itself has added to the counters by which the agent tells whether clients are at work. */
+/**
+ * The sessions and transactions that the agent itself has caused. They are subtracted from the server's counters, so that only clients count as
+ * activity.
+ */
 export interface OwnActivity {
   readonly sessions: number
   readonly transactions: number
@@ -183,6 +187,7 @@ function activity(row: SqlRow, own: OwnActivity): ServerActivity {
     serverTime: Number(row['server_time']),
     newestWaitingCommit: Number(row['newest_waiting_commit']) || null,
     nextXid: without(row['next_xid'], own.transactions),
+    // An opaque value that changes when a client runs a statement or opens a session.
     clientMark: `${text(row['last_statement_at'])} ${without(row['sessions'], own.sessions)}`,
   }
 }

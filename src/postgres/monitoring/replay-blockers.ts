@@ -1,3 +1,6 @@
+// A query on a standby can block WAL replay, and with it a promotion. This file has the SQL that terminates such sessions or resumes a paused replay,
+// and the signal that makes the startup process notice at once.
+
 import type { Clock } from '../../ports/clock.ts'
 import { processStat, signalProcess } from '../processes/process-table.ts'
 import type { WatchedServer } from '../processes/watched-server.ts'

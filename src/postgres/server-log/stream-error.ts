@@ -1,3 +1,5 @@
+// PostgreSQL says only in its log why a standby cannot stream. This file picks that error from the log records, so that the member can report it.
+
 import { type LogRecord, quotable } from './records.ts'
 
 /** A problem has at most 300 characters, including the words that introduce the error. */
@@ -7,7 +9,7 @@ const ERROR_MAX = 250
  * The errors with which a WAL receiver ends, from PostgreSQL 12 to 19. Plain text does not say which process has written a line, so an error is
  * recognized by how it begins.
  */
-const OF_RECEIVER = new RegExp(
+const RECEIVER_ERROR = new RegExp(
   `^(?:${[
     '(?:streaming replication receiver ".*" )?could not connect to the primary server',
     'could not (?:start WAL streaming|receive data from WAL stream|send data to WAL stream|send end-of-streaming)',
@@ -26,7 +28,8 @@ const OF_RECEIVER = new RegExp(
 )
 
 /** The startup process and the postmaster log these at level LOG, although they keep the standby from streaming. */
-const OF_OTHERS = /^(?:new timeline \d+ (?:forked off|is not a child)|could not fork "?(?:WAL receiver|walreceiver))/
+const OTHER_PROCESS_ERROR =
+  /^(?:new timeline \d+ (?:forked off|is not a child)|could not fork "?(?:WAL receiver|walreceiver))/
 
 /** The errors before one of these messages belong to another connection, another upstream or another run of the server. */
 const FRESH_START =
@@ -40,7 +43,8 @@ export function streamErrorIn(records: readonly LogRecord[]): string | null {
   for (const { fatal, message, backend } of records.toReversed()) {
     if (backend === 'client backend' || WAS_ENDED.test(message)) continue
     if (fatal === null && FRESH_START.test(message)) return null
-    const isCause = fatal === null ? OF_OTHERS.test(message) : backend === 'walreceiver' || OF_RECEIVER.test(message)
+    const isCause =
+      fatal === null ? OTHER_PROCESS_ERROR.test(message) : backend === 'walreceiver' || RECEIVER_ERROR.test(message)
     if (isCause) return quotable(`${fatal ?? 'LOG'}: ${withoutHints(message)}`, ERROR_MAX)
   }
   return null

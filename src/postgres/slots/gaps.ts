@@ -1,9 +1,9 @@
-/*
+/**
  * After a failover, a logical slot may be missing or recreated, and its consumer would skip changes without an error. So the leader keeps a record of
  * each permanent or failover slot in the DCS, and compares it with the slots that its server has.
- *
- * A "gap" in a record says that the consumer cannot get every change. It is reported until the DBA accepts it in `acknowledged_slot_gaps`. A record
- * is "interrupted" if its gap comes from a missing or lost slot, and "presumed" if the last primary may have had the slot without recording it.
+ * A gap in a record says that the consumer cannot get every change; `CAUSES` lists the reasons. It is reported until the DBA accepts it in
+ * `acknowledged_slot_gaps`. `isInterrupted` is true for every gap except `ahead`, with which the slot itself is intact. A record is `presumed` if the
+ * last primary may have had the slot without recording it.
  */
 import {
   type GapCause,
@@ -48,8 +48,9 @@ export function slotRecords(facts: GapFacts): SlotRecords {
       const slot = logical.get(name)
       const before = ofSlot(known, name)
       const wasFailover = before?.failover === true && (!slot || before.gap !== undefined)
-      const isKept = slot?.failover || wasFailover || isConfigured(settings, name) || before?.gap?.cause === 'unmanaged'
-      if (!isKept || isUpgradeSlot(name)) return []
+      const needsRecord =
+        slot?.failover || wasFailover || isConfigured(settings, name) || before?.gap?.cause === 'unmanaged'
+      if (!needsRecord || isUpgradeSlot(name)) return []
       const isGapAccepted = before?.gap !== undefined && isAcknowledged(settings, name, before.lsn)
       if (isGapAccepted && before.gap?.cause === 'unmanaged' && !isConfigured(settings, name)) return []
       const record = nextRecord(name, isGapAccepted ? undefined : before, slot, facts)
@@ -66,8 +67,8 @@ function afterDemotion({ known, seen, settings }: GapFacts): SlotRecords {
   const gap = { cause: 'demoted', at: seen.inRecovery ? seen.replayedLsn : seen.primaryLsn } as const
   return Object.fromEntries(
     Object.entries(known).flatMap(([name, before]) => {
-      const isThere = seen.slots.some((slot) => slot.name === name && slot.type === 'logical' && !slot.synced)
-      const record = isThere || isInterrupted(before) ? before : { ...before, gap }
+      const stillExists = seen.slots.some((slot) => slot.name === name && slot.type === 'logical' && !slot.synced)
+      const record = stillExists || isInterrupted(before) ? before : { ...before, gap }
       return record.gap && isAcknowledged(settings, name, record.lsn) ? [] : [[name, record] as const]
     }),
   )
@@ -104,17 +105,17 @@ function nextRecord(
   facts: GapFacts,
 ): SlotRecord | null {
   const { timeline, primaryLsn, replayedLsn } = facts.seen
-  const isPromoted = before !== undefined && before.timeline !== timeline
+  const wasPromotedSince = before !== undefined && before.timeline !== timeline
   // A promoted server still reports where its replay ended: that is where its timeline began.
-  const fork = isPromoted && replayedLsn > 0 ? replayedLsn : primaryLsn
+  const fork = wasPromotedSince && replayedLsn > 0 ? replayedLsn : primaryLsn
   const withGap = (record: SlotRecord, cause: GapCause): SlotRecord =>
     isInterrupted(record) ? { ...record, timeline } : { ...record, timeline, gap: { cause, at: fork } }
-  const hasVanished = before !== undefined && !isPromoted && (!slot || facts.recreated?.includes(name) === true)
+  const hasVanished = before !== undefined && !wasPromotedSince && (!slot || facts.recreated?.includes(name) === true)
   if (hasVanished && isStillWanted(name, before, facts.settings)) return withGap(before, 'dropped')
   // A failover slot that disappears without a promotion opens no gap, because it belongs to its consumer, which may drop it.
-  if (!slot) return before && (isPromoted || before.gap) ? withGap(before, 'missing') : null
+  if (!slot) return before && (wasPromotedSince || before.gap) ? withGap(before, 'missing') : null
   const origin = slot.failover && !slot.synced ? facts.name : before?.origin
-  const now: SlotRecord = {
+  const current: SlotRecord = {
     lsn: slot.confirmedFlushLsn ?? before?.lsn ?? ZERO_LSN,
     timeline,
     database: slot.database ?? '',
@@ -122,13 +123,14 @@ function nextRecord(
     failover: slot.failover,
     ...(origin === undefined ? {} : { origin }),
   }
-  if (slot.walStatus === 'lost') return withGap(before?.gap ? before : now, 'lost')
+  if (slot.walStatus === 'lost') return withGap(before?.gap ? before : current, 'lost')
   // A slot without a position is still being created.
-  if (!before) return slot.confirmedFlushLsn === null ? null : now
-  if (!isPromoted) return before.gap ? before : now
+  if (!before) return slot.confirmedFlushLsn === null ? null : current
+  if (!wasPromotedSince) return before.gap ? before : current
   if (!continuesStream(slot, before, fork, facts.beforePromotion)) return withGap(before, 'missing')
+  // `ahead`: the consumer had received changes past the fork, which the promoted server never had.
   if (before.gap?.cause === 'ahead') return { ...before, timeline }
-  return before.lsn > fork && !before.presumed ? withGap(before, 'ahead') : now
+  return before.lsn > fork && !before.presumed ? withGap(before, 'ahead') : current
 }
 
 /**
@@ -162,10 +164,10 @@ export function gapText(records: SlotRecords): string | null {
   if (!first) return null
   const position = printLsn(first.lsn)
   const more = gaps.length > 1 ? ` (${gaps.length} slots have gaps)` : ''
-  const doubt = first.presumed ? ', and the last primary may have created it just before it failed' : ''
+  const presumedNote = first.presumed ? ', and the last primary may have created it just before it failed' : ''
   const type = first.cause === 'expendable' && first.plugin === '' ? 'Physical' : 'Logical'
   return (
-    `${type} slot ${first.name} has a gap at ${position}${more}: ${CAUSES[first.cause]}${doubt}. ` +
+    `${type} slot ${first.name} has a gap at ${position}${more}: ${CAUSES[first.cause]}${presumedNote}. ` +
     `To resynchronize its consumer, first run: matriarchctl edit-config -s acknowledged_slot_gaps.${first.name}=${position}`
   )
 }

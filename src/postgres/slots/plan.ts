@@ -57,21 +57,28 @@ export interface PlanInput extends FailoverSlotFacts {
 export function planSlots(input: PlanInput): SlotStep[] {
   const { wanted, observation } = input
   const existing = observation.slots.filter((slot) => !(observation.inRecovery && isSyncedByServer(slot)))
-  const gone = existing.flatMap((slot) =>
+  const dropSteps = existing.flatMap((slot) =>
     input.keepsAll && !hasLostWal(slot, input) ? [] : dropOrKeepSteps(slot, input),
   )
-  const dropped = new Set(gone.filter((step) => step.kind === 'drop').map((step) => step.name))
-  const left = new Map(observation.slots.filter((slot) => !dropped.has(slot.name)).map((slot) => [slot.name, slot]))
+  const dropped = new Set(dropSteps.filter((step) => step.kind === 'drop').map((step) => step.name))
+  const remaining = new Map(
+    observation.slots.filter((slot) => !dropped.has(slot.name)).map((slot) => [slot.name, slot]),
+  )
   const steps = [...wanted.values()].flatMap((slot) => {
-    const present = left.get(slot.name)
-    if (slot.kind === 'physical') return physical(slot, present, input)
-    return observation.inRecovery ? logicalOnStandby(slot, present, input) : logicalOnPrimary(slot, present, input)
+    const present = remaining.get(slot.name)
+    if (slot.kind === 'physical') return physicalSlotSteps(slot, present, input)
+    return observation.inRecovery
+      ? logicalStepsOnStandby(slot, present, input)
+      : logicalStepsOnPrimary(slot, present, input)
   })
-  const own = [...left.values()].filter((slot) => isOwnFailoverSlot(slot) && !wanted.has(slot.name))
+  // Failover slots that were created while this server was the primary. PostgreSQL does not synchronize those, so the agent advances them.
+  const formerPrimarySlots = [...remaining.values()].filter((slot) => isOwnFailoverSlot(slot) && !wanted.has(slot.name))
   return [
-    ...gone,
+    ...dropSteps,
     ...steps,
-    ...own.flatMap((slot) => advanceCopySteps(slot, onPrimary(input.situation.view, slot.name)?.lsn, input)),
+    ...formerPrimarySlots.flatMap((slot) =>
+      advanceCopySteps(slot, onPrimary(input.situation.view, slot.name)?.lsn, input),
+    ),
   ]
 }
 
@@ -93,6 +100,7 @@ function hasOtherLeader({ view, name }: SlotSituation): boolean {
   return owner !== null && owner !== name
 }
 
+/** Decides for one existing slot whether it is dropped. No step means that it stays without a report. */
 function dropOrKeepSteps(slot: SlotFact, input: PlanInput): SlotStep[] {
   const { situation, wanted, observation } = input
   const { settings, version } = situation
@@ -123,6 +131,10 @@ function dropOrKeepSteps(slot: SlotFact, input: PlanInput): SlotStep[] {
   return dropIfUnusable(slot, input)
 }
 
+/**
+ * Whether a primary keeps a logical slot that a consumer has created for itself. Such a slot is dropped only after it has been unused for too long
+ * and its gap has been published.
+ */
 function awaitsItsConsumer(slot: SlotFact, { situation, observation, unmanaged }: PlanInput): boolean {
   if (slot.type !== 'logical' || observation.inRecovery || givesUpLogicalSlots(situation.settings)) return false
   if (isUpgradeSlot(slot.name) || unmanaged?.configured.has(slot.name)) return false
@@ -198,7 +210,7 @@ export function isIgnored(
 type Physical = Extract<WantedSlot, { kind: 'physical' }>
 type Logical = Extract<WantedSlot, { kind: 'logical' }>
 
-function physical(
+function physicalSlotSteps(
   want: Physical,
   slot: SlotFact | undefined,
   { situation, observation, keepsAll }: PlanInput,
@@ -206,14 +218,14 @@ function physical(
   const { name } = want
   if (!slot) return [{ kind: 'create-physical', name }]
   if (slot.active || slot.type !== 'physical') return []
-  const mayHoldRows = hasOtherLeader(situation) || roleClass(situation.role) === 'primary'
-  if (want.expectedActive === false && slot.xmin !== null && mayHoldRows && !keepsAll)
+  const mayHoldBackVacuum = hasOtherLeader(situation) || roleClass(situation.role) === 'primary'
+  if (want.expectedActive === false && slot.xmin !== null && mayHoldBackVacuum && !keepsAll)
     return recreateSteps(name, `because it should be unused, and its xmin ${slot.xmin} holds back VACUUM`)
   if (want.expectedActive === true || slot.xmin !== null) return []
   if (slot.restartLsn === null)
     return recreateSteps(name, 'because it reserves no WAL (no restart_lsn), and so cannot be advanced')
   // PostgreSQL advances no further than its own WAL, and raises an error for a target behind the slot.
-  const target = cappedAt(want.lsn, ownEnd(observation))
+  const target = cappedAt(want.lsn, localWalEnd(observation))
   return target !== null && target > slot.restartLsn ? [{ kind: 'advance-physical', name, lsn: target }] : []
 }
 
@@ -225,7 +237,7 @@ function recreateSteps(name: string, because: string): SlotStep[] {
   ]
 }
 
-function ownEnd(observation: Observation): Lsn {
+function localWalEnd(observation: Observation): Lsn {
   return observation.inRecovery ? observation.replayedLsn : maxLsn(observation.primaryLsn)
 }
 
@@ -233,12 +245,16 @@ function cappedAt(wanted: Lsn | null, end: Lsn): Lsn | null {
   return wanted !== null && wanted > end ? end : wanted
 }
 
-function logicalOnPrimary(want: Logical, slot: SlotFact | undefined, { situation, records }: PlanInput): SlotStep[] {
+function logicalStepsOnPrimary(
+  want: Logical,
+  slot: SlotFact | undefined,
+  { situation, records }: PlanInput,
+): SlotStep[] {
   const mayCreate = !slot && !isInterrupted(ofSlot(records, want.name))
   return mayCreate && roleClass(situation.role) === 'primary' ? [{ kind: 'create-logical', slot: want }] : []
 }
 
-function logicalOnStandby(want: Logical, slot: SlotFact | undefined, input: PlanInput): SlotStep[] {
+function logicalStepsOnStandby(want: Logical, slot: SlotFact | undefined, input: PlanInput): SlotStep[] {
   const { situation, records } = input
   const record = ofSlot(records, want.name)
   // During a gap a copy stays where it is: it may be the only way to the missing changes.

@@ -11,20 +11,20 @@ export function unusedLimitMs({ memberSlotsTtlMs, ttlMs }: ClusterSettings): num
   return Math.max(memberSlotsTtlMs, ttlMs)
 }
 
-interface Use {
+interface LastUse {
   readonly position: Lsn
   readonly at: Instant
 }
 
 /**
  * Tracks "unmanaged" slots: logical slots that consumers created on the primary, and that are not in the configuration's `slots`. An abandoned one
- * would retain WAL for ever, so it is dropped after `unusedLimitMs` without use. Each is assumed to have a consumer: one that takes its first
- * snapshot, or polls with SQL, is hardly ever seen connected.
+ * would retain WAL for ever, so it is dropped after `unusedLimitMs` without use. An inactive slot is not dropped sooner, because a consumer that
+ * takes its first snapshot, or polls with SQL, is hardly ever seen connected.
  * Invariant: the primary drops such a slot only after the DCS has its gap, the record that its consumer has lost changes, so no crash in between can
  * hide the loss.
  */
 export class UnmanagedSlots {
-  readonly #uses = new Map<string, Use>()
+  readonly #lastUses = new Map<string, LastUse>()
   #configured: ReadonlySet<string> = new Set()
   #expired: readonly string[] = []
   #isPrimary = true
@@ -42,26 +42,31 @@ export class UnmanagedSlots {
     return this.#expired
   }
 
-  /** The unmanaged slots that this server had as a primary, until the new primary has opened their gaps. */
+  /** After a demotion, the unmanaged slots that this server had as a primary. Each is listed until the new primary has recorded its gap. */
   get leftBehind(): UnrecordedSlots {
-    return this.#isPrimary ? {} : Object.fromEntries([...this.#uses].map(([name, { position }]) => [name, position]))
+    return this.#isPrimary
+      ? {}
+      : Object.fromEntries([...this.#lastUses].map(([name, { position }]) => [name, position]))
   }
 
-  /** @param kept the unmanaged slots that the plan of this cycle has left alone */
+  /**
+   * Updates the time of each slot's last use, and finds the expired ones. A slot counts as used if it is active or has advanced.
+   * @param kept the unmanaged slots that the plan of this cycle has left alone
+   */
   note(kept: readonly string[], { view, settings }: SlotSituation, seen: Observation): void {
     const isManaged = (name: string): boolean => this.#configured.has(name) || isConfigured(settings, name)
     this.#configured = new Set(seen.slots.map(({ name }) => name).filter(isManaged))
     this.#isPrimary = !seen.inRecovery
-    for (const [name, { position }] of this.#uses) {
+    for (const [name, { position }] of this.#lastUses) {
       const isKnownToDcs =
         ofSlot(view.status.logicalSlots, name) !== undefined || isAcknowledged(settings, name, position)
-      if (seen.inRecovery ? isKnownToDcs || settings.standbyCluster : !kept.includes(name)) this.#uses.delete(name)
+      if (seen.inRecovery ? isKnownToDcs || settings.standbyCluster : !kept.includes(name)) this.#lastUses.delete(name)
     }
     for (const { name, active, confirmedFlushLsn } of seen.slots.filter((slot) => kept.includes(slot.name))) {
       const position = confirmedFlushLsn ?? ZERO_LSN
-      if (active || this.#uses.get(name)?.position !== position) this.#uses.set(name, { position, at: seen.at })
+      if (active || this.#lastUses.get(name)?.position !== position) this.#lastUses.set(name, { position, at: seen.at })
     }
-    const unusedMs = (name: string): number => elapsedMs(this.#uses.get(name)?.at ?? seen.at, seen.at)
+    const unusedMs = (name: string): number => elapsedMs(this.#lastUses.get(name)?.at ?? seen.at, seen.at)
     this.#expired = kept.filter((name) => unusedMs(name) >= unusedLimitMs(settings))
   }
 }

@@ -1,4 +1,7 @@
-/* What a member does when one of its deadlines has come. */
+/**
+ * Advances a Raft member's clock by one tick, and runs the duties whose deadlines have come: an election, the end of a leadership transfer, the
+ * leader's check that a majority still answers, and heartbeats.
+ */
 import { type Duty, dueDuties, excusingFollowers } from './deadlines.ts'
 import { preCampaign } from './election.ts'
 import { broadcastHeartbeat } from './heartbeat.ts'
@@ -35,5 +38,5 @@ export function passTick(state: State): void {
     state.deadlines = { ...state.deadlines, [duty]: undefined }
     ACTIONS[duty](state)
   }
-  for (const feed of state.followers.values()) feed.tick()
+  for (const follower of state.followers.values()) follower.tick()
 }

@@ -1,3 +1,5 @@
+// The membership of a Raft group, and its majorities. Learners receive the log, but only voters count in elections and for commits.
+
 import type { Membership, NodeId } from './types.ts'
 
 export const NOBODY: Membership = { voters: [], learners: [] }
@@ -9,18 +11,18 @@ export type MembershipChange =
   | { readonly kind: 'remove'; readonly id: NodeId }
 
 /** @returns the membership after the step, or why there is no such step */
-export function changed(now: Membership, change: MembershipChange): Membership | string {
-  const { voters, learners } = now
+export function changed(current: Membership, change: MembershipChange): Membership | string {
+  const { voters, learners } = current
   const { id } = change
   switch (change.kind) {
     case 'add-learner':
-      if (isMember(now, id)) return `${id} belongs to the group already`
+      if (isMember(current, id)) return `${id} belongs to the group already`
       return { voters, learners: [...learners, id] }
     case 'promote':
       if (!learners.includes(id)) return `${id} is no learner`
       return { voters: [...voters, id], learners: learners.filter((one) => one !== id) }
     case 'remove':
-      if (!isMember(now, id)) return `${id} does not belong to the group`
+      if (!isMember(current, id)) return `${id} does not belong to the group`
       if (voters.length === 1 && voters[0] === id) return `${id} is the only voter`
       return { voters: voters.filter((one) => one !== id), learners: learners.filter((one) => one !== id) }
   }

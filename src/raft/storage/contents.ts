@@ -1,3 +1,6 @@
+// The records of the Raft log files, and how a starting member restores its term, vote and log entries from them. The files are append-only, so a
+// later record overrides earlier ones.
+
 import type { Entry, HardState, NodeId, Restored, Snapshot } from '../core/types.ts'
 
 /** One record of a log file. */
@@ -19,12 +22,12 @@ export function replay(snapshot: Snapshot | null, records: Iterable<LogRecord>):
   let hardState: HardState = { term: 0, vote: null }
   let entries: Entry[] = []
   let id: NodeId | null = null
-  const base = snapshot?.index ?? 0
+  const snapshotIndex = snapshot?.index ?? 0
   for (const record of records) {
     switch (record.kind) {
       case 'begin':
         if (id !== null && id !== record.id) return `one file is of ${id}, another one of ${record.id}`
-        if (record.snapshotIndex > base) return `the snapshot of entry ${record.snapshotIndex} is missing`
+        if (record.snapshotIndex > snapshotIndex) return `the snapshot of entry ${record.snapshotIndex} is missing`
         id = record.id
         break
       case 'hard-state':
@@ -46,7 +49,8 @@ export function replay(snapshot: Snapshot | null, records: Iterable<LogRecord>):
   if (id === null) return 'there is no beginning'
   const after = entriesAfter(entries, snapshot)
   const [first] = after
-  if (first && first.index !== base + 1) return `entries ${base + 1} to ${first.index - 1} are missing`
+  if (first && first.index !== snapshotIndex + 1)
+    return `entries ${snapshotIndex + 1} to ${first.index - 1} are missing`
   return { id, hardState, snapshot, entries: after }
 }
 

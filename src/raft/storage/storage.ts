@@ -15,6 +15,7 @@ import {
 import { decodeRecords, encodeRecord } from './record.ts'
 
 export type Opened =
+  /** `cutBytes` is the length of a partly written record that a crash had left at the end of the log, and that was truncated. */
   | { readonly kind: 'opened'; readonly storage: Storage; readonly restored: Restored; readonly cutBytes: number }
   /** The files cannot be trusted. The text gives the cause and the remedy. */
   | { readonly kind: 'unusable'; readonly text: string }
@@ -142,7 +143,7 @@ export class Storage {
         done += (await this.#file.write(bytes, done, bytes.length - done, this.#size + done)).bytesWritten
       }
     } catch (error) {
-      await this.#cutBack(path)
+      await this.#truncatePartialWrite(path)
       throw this.#rememberIfBroken(writeError(error, path))
     }
     try {
@@ -154,7 +155,7 @@ export class Storage {
   }
 
   /** Removes a partly written batch, which would otherwise look like an acknowledged one. */
-  async #cutBack(path: string): Promise<void> {
+  async #truncatePartialWrite(path: string): Promise<void> {
     try {
       await this.#file.truncate(this.#size)
     } catch (error) {

@@ -21,26 +21,30 @@ const WAITING_MAX = 4 * 1024 * 1024
 /** The first frame of each side. With a password it is encrypted, so being able to read it proves that both sides know the password. */
 const CONFIRMATION = Buffer.from('ready')
 
-/** One connection to one peer: greeting, keys, proof that both know the password, then texts in both directions. */
+/**
+ * One connection of the built-in Raft to a member or a client. The two sides exchange greetings, derive the encryption keys from them and
+ * `raft.password`, and prove that they know that password. Then they send text messages in both directions.
+ */
 export class Link {
   readonly #options: LinkOptions
-  readonly #own = newEphemeral()
+  readonly #ephemeralKey = newEphemeral()
   readonly #ownHello: Buffer
   readonly #frames = new FrameReader()
   readonly #texts = new TextReader()
   #state: 'greeting' | 'proving' | 'ready' | 'closed' = 'greeting'
   #wasReady = false
-  #received: Buffer = Buffer.alloc(0)
-  #sealer: Sealer | null = null
-  #opener: Opener | null = null
+  #greetingBytes: Buffer = Buffer.alloc(0)
+  #encryptor: Sealer | null = null
+  #decryptor: Opener | null = null
   #peer: Peer = { kind: 'client' }
+  /** Long messages are sent in parts as the socket drains, so that short ones such as heartbeats can pass between the parts. */
   #longTexts: Parts[] = []
   #longTextBytes = 0
 
   constructor(options: LinkOptions) {
     this.#options = options
     const { socket, side, self, secret } = options
-    const { nonce, publicKey } = this.#own
+    const { nonce, publicKey } = this.#ephemeralKey
     this.#ownHello = printHello({ peer: self, secured: secret !== null, nonce, publicKey })
     socket.setNoDelay(true)
     socket.setKeepAlive(true, 5000)
@@ -104,7 +108,7 @@ export class Link {
   }
 
   #write(body: Buffer): void {
-    this.#options.socket.write(frame(this.#sealer ? this.#sealer.seal(body) : body))
+    this.#options.socket.write(frame(this.#encryptor ? this.#encryptor.seal(body) : body))
   }
 
   #onData(bytes: Buffer): void {
@@ -113,8 +117,8 @@ export class Link {
       this.#onFrames(bytes)
       return
     }
-    this.#received = Buffer.concat([this.#received, bytes])
-    const outcome = parseHello(this.#received)
+    this.#greetingBytes = Buffer.concat([this.#greetingBytes, bytes])
+    const outcome = parseHello(this.#greetingBytes)
     if (outcome.kind === 'more') return
     // The acceptor answers even a refused greeting, so that the other side can log what does not match.
     if (this.#options.side === 'acceptor') this.#options.socket.write(this.#ownHello)
@@ -122,7 +126,7 @@ export class Link {
       this.close(outcome.reason)
       return
     }
-    this.#received = Buffer.alloc(0)
+    this.#greetingBytes = Buffer.alloc(0)
     const problem = this.#acceptGreeting(outcome.hello, Buffer.from(outcome.bytes))
     if (problem !== null) {
       this.close(problem)
@@ -144,9 +148,9 @@ export class Link {
           ? { initiator: this.#ownHello, acceptor: bytes }
           : { initiator: bytes, acceptor: this.#ownHello }
       try {
-        const keys = connectionKeys(secret, this.#own, hello.publicKey, greetings)
-        this.#sealer = new Sealer(side === 'initiator' ? keys.fromInitiator : keys.fromAcceptor)
-        this.#opener = new Opener(side === 'initiator' ? keys.fromAcceptor : keys.fromInitiator)
+        const keys = connectionKeys(secret, this.#ephemeralKey, hello.publicKey, greetings)
+        this.#encryptor = new Sealer(side === 'initiator' ? keys.fromInitiator : keys.fromAcceptor)
+        this.#decryptor = new Opener(side === 'initiator' ? keys.fromAcceptor : keys.fromInitiator)
       } catch {
         return 'its key cannot be used'
       }
@@ -164,7 +168,7 @@ export class Link {
       return
     }
     for (const sealed of frames) {
-      const body = this.#opener ? this.#opener.open(sealed) : sealed
+      const body = this.#decryptor ? this.#decryptor.open(sealed) : sealed
       if (body === null) {
         this.close(this.#state === 'proving' ? 'its raft.password is another one' : 'a message was tampered with')
         return

@@ -17,11 +17,11 @@ export interface HaproxyConfig {
  */
 export class Haproxy {
   readonly #config: HaproxyConfig
-  readonly #insistence: Insistence
+  readonly #retries: Insistence
 
   constructor(config: HaproxyConfig, parts: { readonly clock: Clock; readonly log: Log }) {
     this.#config = config
-    this.#insistence = new Insistence(`${config.socket} ${config.backend}`, parts)
+    this.#retries = new Insistence(`${config.socket} ${config.backend}`, parts)
   }
 
   /**
@@ -29,7 +29,7 @@ export class Haproxy {
    * @returns false if the first attempt failed and retries go on
    */
   point({ host, port, member }: Pick<Target, 'host' | 'port' | 'member'>): Promise<boolean> {
-    return this.#insistence.carryOut(async () => {
+    return this.#retries.carryOut(async () => {
       const { socket, backend } = this.#config
       const answer = await runtimeCommand(socket, `show servers state ${backend}`)
       const servers = parseServers(answer)
@@ -41,18 +41,18 @@ export class Haproxy {
       }
       // The new primary is marked up first, because a client whose session is ended reconnects at once.
       for (const server of servers.toSorted((one, other) => Number(isPrimary(other)) - Number(isPrimary(one)))) {
-        const place = `${backend}/${server.name}`
-        await this.#order(`set server ${place} health ${isPrimary(server) ? 'up' : 'down'}`)
-        if (!isPrimary(server)) await this.#order(`shutdown sessions server ${place}`)
+        const serverPath = `${backend}/${server.name}`
+        await this.#runCommand(`set server ${serverPath} health ${isPrimary(server) ? 'up' : 'down'}`)
+        if (!isPrimary(server)) await this.#runCommand(`shutdown sessions server ${serverPath}`)
       }
     })
   }
 
   close(): void {
-    this.#insistence.close()
+    this.#retries.close()
   }
 
-  async #order(command: string): Promise<void> {
+  async #runCommand(command: string): Promise<void> {
     const refusal = await runtimeCommand(this.#config.socket, command)
     if (refusal !== '') throw new Error(`"${command}" was refused: ${refusal}`)
   }

@@ -1,3 +1,6 @@
+// Lets the router work with members that still run Patroni, which has no `GET /routing`. This file parses Patroni's `GET /patroni` and `GET
+// /cluster`, and builds from them the routing document (`RoutingPicture`) that a Matriarch member would send.
+
 import { isNoloadbalance } from '../../cluster/keys/tags.ts'
 import {
   type Handover,
@@ -71,8 +74,8 @@ export function parsePatroniCluster(body: string): PatroniCluster | null {
   if (!Array.isArray(rows)) return null
   const members = (rows as readonly Json[]).filter(isObject).flatMap((row) => {
     const { name, host, port, api_url: url, role } = row
-    const isWhole = typeof name === 'string' && typeof host === 'string' && typeof port === 'number'
-    return isWhole && typeof url === 'string' ? [{ name, url, role, address: { host, port } }] : []
+    const isComplete = typeof name === 'string' && typeof host === 'string' && typeof port === 'number'
+    return isComplete && typeof url === 'string' ? [{ name, url, role, address: { host, port } }] : []
   })
   return {
     addresses: Object.fromEntries(members.map(({ name, address }) => [name, address])),

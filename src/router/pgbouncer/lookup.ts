@@ -1,4 +1,8 @@
-/* What PgBouncer needs to look up its clients' passwords in the database, and how `setup` and `check` provide and try it. */
+/**
+ * With `pgbouncer.lookup`, PgBouncer looks up its clients' passwords in the database (`auth_query`), so that nobody has to copy them into
+ * `auth_file`. `matriarch router setup` writes the settings and the lookup role's password with these functions, and `matriarch router check` tests
+ * them.
+ */
 import { execFile } from 'node:child_process'
 import { readFile, realpath, stat } from 'node:fs/promises'
 import { dirname, isAbsolute } from 'node:path'
@@ -56,14 +60,14 @@ export function whyNoLookup(version: string | null): string | null {
  * @param present the settings of that file and of those that it includes
  * @throws if PgBouncer has another lookup, which is the user's to remove
  */
-export function withLookup(main: string, text: string, present: ReadonlyMap<string, string>): string {
+export function withLookup(iniPath: string, text: string, present: ReadonlyMap<string, string>): string {
   const edit = 'Edit it as "matriarch router print pgbouncer" shows'
   const other = SETTINGS.find(([key, value]) => (present.get(key) ?? value) !== value)
-  if (other) throw new Error(`nothing was changed: ${main} has another ${other[0]}. ${edit}`)
+  if (other) throw new Error(`nothing was changed: ${iniPath} has another ${other[0]}. ${edit}`)
   const missing = linesOf(SETTINGS.filter(([key]) => !present.has(key)))
   const section = /^\s*\[pgbouncer\].*\n/m
   if (missing !== '' && !section.test(text))
-    throw new Error(`nothing was changed: ${main} has no section [pgbouncer]. ${edit}`)
+    throw new Error(`nothing was changed: ${iniPath} has no section [pgbouncer]. ${edit}`)
   return text.replace(section, (head) => `${head}${missing}`)
 }
 
@@ -71,7 +75,7 @@ const nameIn = (line: string): string | undefined => /^\s*"((?:[^"]|"")*)"/.exec
 
 /**
  * Gives the lookup role its line in `auth_file`, and leaves the other lines alone. The line has the password itself, because PgBouncer cannot log
- * in with a SCRAM secret. So a file that everybody could read goes to PgBouncer's user.
+ * in with a SCRAM secret. So a new or world-readable file is made private to `owner`, PgBouncer's user.
  * @returns whether the file had to be changed
  */
 export async function putLookupLine(
@@ -108,7 +112,7 @@ export async function checkLookup(
   const listed = isAbsolute(authFile) ? await readFile(authFile, 'utf8').catch(() => '') : ''
   const names = listed.split('\n').flatMap((line) => nameIn(line) ?? [])
   try {
-    return (await lookedUp(socket, lookup, names))
+    return (await rolesFoundByLookup(socket, lookup, names))
       .filter((name) => name !== ROLE)
       .map((name) => ({
         severity: 'warning',
@@ -122,7 +126,11 @@ export async function checkLookup(
 }
 
 /** Calls the function through PgBouncer, with PgBouncer's own login. @returns the names that it knows */
-async function lookedUp(socket: string, { password }: Lookup, names: readonly string[]): Promise<readonly string[]> {
+async function rolesFoundByLookup(
+  socket: string,
+  { password }: Lookup,
+  names: readonly string[],
+): Promise<readonly string[]> {
   const client = createClient({
     host: dirname(socket),
     port: portOf(socket),

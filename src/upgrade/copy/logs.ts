@@ -1,3 +1,6 @@
+// When pg_upgrade fails, it only says which of its many log files to read, and those files are in folders that are then removed. This file finds the
+// cause in the logs, and saves them for the DBA.
+
 import { copyFile, mkdir, mkdtemp, readdir, readFile, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { basename, join } from 'node:path'
@@ -15,7 +18,7 @@ const OUTPUT_FOLDER = 'pg_upgrade_output.d'
 const SIDE_EFFECT =
   /terminating connection|canceling statement|database system is (?:shutting down|starting up)|lock file "postmaster.pid"|connection to client lost|server closed the connection|no connection to the server/
 /** The most likely cause comes first. */
-const KINDS = [/\bERROR: /, /\b(?:FATAL|PANIC): /, /\berror: /]
+const ERROR_LEVELS = [/\bERROR: /, /\b(?:FATAL|PANIC): /, /\berror: /]
 
 /**
  * Lists the logs of pg_upgrade and of temporary servers. The subfolders of `folders` are not searched, because they may hold the logs of the
@@ -31,16 +34,13 @@ export async function logFiles(folders: readonly string[], newData: string): Pro
   return found.flat().filter((path) => LOG.test(path))
 }
 
-/**
- * Finds the cause of a failure, because pg_upgrade itself only says in which of many files it is.
- * @returns `null` if the files name no error
- */
+/** @returns the line that most likely names the cause of the failure, or `null` if the files name no error */
 export async function firstError(files: readonly string[]): Promise<string | null> {
   const errors: string[] = []
   for (const file of files)
     for (const line of (await textOf(file)).split('\n'))
-      if (KINDS.some((kind) => kind.test(line)) && !SIDE_EFFECT.test(line)) errors.push(line)
-  const first = KINDS.map((kind) => errors.find((line) => kind.test(line))).find((line) => line !== undefined)
+      if (ERROR_LEVELS.some((kind) => kind.test(line)) && !SIDE_EFFECT.test(line)) errors.push(line)
+  const first = ERROR_LEVELS.map((kind) => errors.find((line) => kind.test(line))).find((line) => line !== undefined)
   return first === undefined ? null : inOneLine(first.trim(), MESSAGE_MAX)
 }
 

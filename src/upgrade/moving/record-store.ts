@@ -1,3 +1,5 @@
+// Reads and writes the record of a logical upgrade: its state, which is kept in the section `upgrade` of the old cluster's dynamic configuration.
+
 import type { ClusterView, DynamicConfig } from '../../cluster/keys/view.ts'
 import type { Budget } from '../../ports/clock.ts'
 import type { Dcs, StoreOutcome } from '../../ports/dcs.ts'

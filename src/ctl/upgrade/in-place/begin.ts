@@ -47,13 +47,14 @@ export function refusalsInPlace(
 /** Has the agents upgrade the cluster on its own disks. A second run resumes an unfinished upgrade. */
 export async function upgradeInPlace(session: Session, scope: string, options: InPlaceOptions): Promise<void> {
   if (session.config.citus) throw new CtlError(NO_CITUS)
-  const known = await readInPlace(session, scope)
-  if (!known || isOver(known.record) || known.group.settings.standbyCluster) await begin(session, scope, options)
-  else if (known.record.new.major !== options.to)
-    throw new CtlError(`Another upgrade is not finished. ${inPlaceText(known).trim()}`)
+  const existing = await readInPlace(session, scope)
+  if (!existing || isOver(existing.record) || existing.group.settings.standbyCluster)
+    await begin(session, scope, options)
+  else if (existing.record.new.major !== options.to)
+    throw new CtlError(`Another upgrade is not finished. ${inPlaceText(existing).trim()}`)
   // An earlier `upgrade back` has not completed. That rollback is given up, and the new version is started again.
-  else if (known.record.phase === 'returning')
-    await writeInPlace(session, { ...known, record: nextStep(known.record, { phase: 'starting' }) })
+  else if (existing.record.phase === 'returning')
+    await writeInPlace(session, { ...existing, record: nextStep(existing.record, { phase: 'starting' }) })
   const done = await awaitPrimary(session, scope)
   if (done.record.phase === 'called off' || done.record.phase === 'returned')
     throw new CtlError(inPlaceText(done).trim())
@@ -82,6 +83,7 @@ async function begin(session: Session, scope: string, options: InPlaceOptions): 
   )
   terminal.write(checkText(scope, checked))
   if (standsInTheWay(checked)) throw new CtlError('Nothing was changed')
+  // `kept` is the replica that keeps the old data, and the `copied` ones are reinitialized from the upgraded leader.
   const { leader, kept, copied } = plan
   // The check can take minutes, so the cluster is read again.
   const { view: latest } = (await readSnapshot(session, scope, null)).groups[0]

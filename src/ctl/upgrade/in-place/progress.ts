@@ -1,3 +1,6 @@
+// The agents carry out an in-place upgrade by themselves, and keep its state in a record in the dynamic configuration. With these functions
+// `matriarchctl upgrade` reads and writes that record, and shows the progress.
+
 import { type ClusterView, leaderMember, memberNamed } from '../../../cluster/keys/view.ts'
 import { parsePartnerSite } from '../../../cluster/partner-site.ts'
 import type { WorkProgress } from '../../../cluster/reports/work-progress.ts'
@@ -49,7 +52,7 @@ export async function writeInPlace(session: Session, { scope, group, record }: I
 /** Prints each phase until the agents have finished and a primary runs. The agents do not depend on this command. */
 export async function awaitPrimary(session: Session, scope: string): Promise<InPlace> {
   const display = new ProgressDisplay(session)
-  const showWork = workWatch(session, display)
+  const showWork = leaderWorkDisplay(session, display)
   let shown = ''
   const settled = await poll(session, { everyMs: POLL_MS, limitMs: LIMIT_MS }, async () => {
     const found = await readInPlace(session, scope)
@@ -68,7 +71,7 @@ export async function awaitPrimary(session: Session, scope: string): Promise<InP
 }
 
 /** Shows what the leader is working on. The poll does not wait for the leader, so a slow answer cannot delay the next phase. */
-function workWatch(session: Session, display: ProgressDisplay): (upgrade: InPlace) => void {
+function leaderWorkDisplay(session: Session, display: ProgressDisplay): (upgrade: InPlace) => void {
   const { clock } = session
   const began = clock.now()
   let nextAt = later(began, ASK_EVERY_MS)
@@ -127,6 +130,7 @@ export function partnerText({ group, record }: InPlace): string {
 }
 
 function phaseText({ scope, record, group: { view, settings } }: InPlace): string {
+  // `kept` is the replica that keeps the old version's data for a rollback.
   const { leader, kept, phase } = record
   const [old, next] = [`PostgreSQL ${record.old.major}`, `PostgreSQL ${record.new.major}`]
   if (settings.standbyCluster && phase === 'upgraded')

@@ -13,7 +13,7 @@ export const NO_LOSS = 'no commit is lost'
 /** What a failover to one of `successors` means for acknowledged commits, in a synchronous mode. */
 export function synchronousLossText(facts: ClusterFacts, leader: HeardMember, successors: readonly string[]): string {
   const involved = [leader, ...heardMembers(facts).filter(({ name }) => successors.includes(name))]
-  const unsynced = involved.filter(({ report }) => report.commitSettings?.fsync === false).map(({ name }) => name)
+  const withoutFsync = involved.filter(({ report }) => report.commitSettings?.fsync === false).map(({ name }) => name)
   const names = leader.report.commitSettings?.standbyNames
   const reasons = [
     localCommitText(leader),
@@ -21,10 +21,10 @@ export function synchronousLossText(facts: ClusterFacts, leader: HeardMember, su
     leader.report.problems.some(({ code }) => code === 'sync_not_enforced')
       ? 'they may not wait for a standby yet'
       : null,
-    unsynced.length > 0 ? `fsync is off on ${unsynced.join(', ')}` : null,
+    withoutFsync.length > 0 ? `fsync is off on ${withoutFsync.join(', ')}` : null,
   ].filter((reason) => reason !== null)
   if (reasons.length > 0) return `commits may be lost, because ${reasons.join(', and ')}`
-  const older = olderVoters(facts)
+  const older = votersWithOldAgents(facts)
   if (older.length > 0)
     return `commits may be lost if a standby has just restarted or the primary is only paused, because Patroni or a release before 5.1 votes on ${older.join(', ')}`
   const silent = involved.find(({ report }) => report.commitSettings === null)
@@ -38,7 +38,7 @@ export function synchronousLossText(facts: ClusterFacts, leader: HeardMember, su
  */
 export function doCommitsWait({ fsync, standbyNames, localCommitSources }: CommitSettings, cluster: Cluster): boolean {
   const hasStandbys = Boolean(parseStandbyNames(standbyNames)?.count)
-  return fsync && hasStandbys && localCommitSources.length === 0 && olderVoters(cluster).length === 0
+  return fsync && hasStandbys && localCommitSources.length === 0 && votersWithOldAgents(cluster).length === 0
 }
 
 type Cluster = Pick<ClusterFacts, 'view' | 'settings'>
@@ -64,7 +64,7 @@ export function isSyncKeyInForce({ view: { sync }, settings }: Cluster, { report
  * Returns the quorum voters that run Patroni or a release before 5.1. They can let a failover lose commits: in an election they report their replay
  * position and not the end of their WAL, and afterwards they go on confirming the old primary's WAL.
  */
-function olderVoters({ view, settings }: Cluster): readonly string[] {
+function votersWithOldAgents({ view, settings }: Cluster): readonly string[] {
   if (syncMode(settings) !== 'quorum' || view.sync.quorum === 0) return []
   const older = view.members.filter(
     ({ name, data }) => isVoter(view.sync, name) && isVersionBelow(data.agentVersion, [5, 1]),

@@ -1,4 +1,7 @@
-/* While agents copy or start standbys, as at a first start or after an upgrade, the lack of those standbys needs nothing but patience. */
+/**
+ * The advice of `status` while standbys are missing only because their agents are copying or starting them, as at a first start or after an upgrade.
+ * The DBA is then told to wait instead of repairing anything. `way` builds one piece of advice.
+ */
 import { needsAction } from '../../../cluster/reports/member-problem.ts'
 import { namesText } from '../../../cluster/text/quantities.ts'
 import { commandLine } from '../advice/command-line.ts'
@@ -8,7 +11,7 @@ import { type ClusterFacts, type HeardMember, hasNoData, heardMembers, leaderOf 
 /** A cluster on its first timeline that has written less WAL than this is copied quickly. */
 const NEW_CLUSTER_BYTES = 2 ** 28
 
-function isOnItsWay(facts: ClusterFacts, member: HeardMember): boolean {
+function isBecomingStandby(facts: ClusterFacts, member: HeardMember): boolean {
   const { state, problems, progress, isAgentStopping } = member.report
   if (isAgentStopping || progress.stalls.length > 0 || problems.some(({ code }) => needsAction(code))) return false
   if (state === 'creating replica' || state === 'starting') return true
@@ -22,13 +25,18 @@ function isOnItsWay(facts: ClusterFacts, member: HeardMember): boolean {
 /** Returns the advice to wait for the standbys that are being copied or started without a fault, or `null` if there are none. */
 export function awaitedStandbys(facts: ClusterFacts): FoundWay | null {
   const leader = leaderOf(facts)
-  const coming = heardMembers(facts).filter((one) => leader && one.name !== leader.name && isOnItsWay(facts, one))
+  const coming = heardMembers(facts).filter(
+    (one) => leader && one.name !== leader.name && isBecomingStandby(facts, one),
+  )
   if (coming.length === 0) return null
   const names = coming.map(({ name }) => name)
   return way('wait', `Wait until ${namesText(names, 'or')} is ready. That needs no action.`, { member: null })
 }
 
-/** Whether the first standbys of a new cluster are being made. A large database may take hours to copy, so its user must still learn the way out. */
+/**
+ * Whether the first standbys of a new, small cluster are being made. A large database does not count: its copy may take hours, so its user still
+ * needs the usual advice.
+ */
 export function isFirstCopy(facts: ClusterFacts): boolean {
   const report = leaderOf(facts)?.report
   const isSmall = report?.timeline === 1 && (report.lsn ?? NEW_CLUSTER_BYTES) < NEW_CLUSTER_BYTES

@@ -24,7 +24,7 @@ export function silent(facts: ClusterFacts, member: SeenMember): Found {
   const lastStartError = memberNamed(facts.view, name)?.data.problems.find(({ code }) => code === 'cannot_start')
   if (lastStartError)
     return { ...found, text: `${text}. Its last report: ${lastStartError.text}`, ways: [agentWay(facts, name)] }
-  if (!showsLife(facts, name)) return { ...found, text, ways: [agentWay(facts, name), ...removalWays(facts, member)] }
+  if (!isHostAlive(facts, name)) return { ...found, text, ways: [agentWay(facts, name), ...removalWays(facts, member)] }
   const network = `the firewall and the network in front of its REST API, and restapi.connect_address`
   // For up to twice `ttl`, a member key does not prove that its agent runs, because a new leader of the DCS restarts the leases. In Kubernetes it
   // never does, because the key has no lease there.
@@ -39,7 +39,7 @@ export function silent(facts: ClusterFacts, member: SeenMember): Found {
 }
 
 /** Whether the member has a key, and its PostgreSQL answers or is connected to another member. */
-function showsLife(facts: ClusterFacts, name: string): boolean {
+function isHostAlive(facts: ClusterFacts, name: string): boolean {
   if (!hearsStore(facts) || !memberNamed(facts.view, name)) return false
   if (name === lockOwner(facts.view) && facts.silentOwner === 'primary') return true
   return heardMembers(facts).some(({ report }) => report.standbys.some((one) => one.name === name))

@@ -1,4 +1,7 @@
-/** Reports the servers of an external DCS, and says when the forecast rests on a DCS whose state is unknown. */
+/**
+ * The part of `status` about an external DCS, such as etcd. It reports DCS servers that are down or too few, and adds a caveat to the failover
+ * forecast if the DCS might lose its quorum together with a member's host. `teller` is the member that has compiled the report.
+ */
 import { namesText } from '../../../cluster/text/quantities.ts'
 import type { Layout } from '../../../ha/leadership/succession/outcome.ts'
 import { type Found, way } from '../advice/ways.ts'
@@ -18,7 +21,7 @@ export function storeCondition(
   if (storeServers === null)
     return servers.length < Math.max(3, members.length, view.status.retainSlots.length) ? QUORUM_KEPT : null
   if (storeServers.every(({ isUp }) => isUp)) return null
-  // A server that matches no member may still be on a member's host, under another address.
+  // A DCS server that matches no member is listed as `''`. It may still be on a member's host, under another address.
   return !voters || (voters.present.includes('') && voters.present.length - 1 <= voters.total / 2) ? QUORUM_KEPT : null
 }
 
@@ -33,20 +36,22 @@ export function storeProblems(
 ): readonly Found[] {
   if (!storeServers) return []
   const down = storeServers.flatMap(({ address, isUp }) => (isUp ? [] : [address])).sort()
-  const fatal = layout && singlePointsOfFailure(layout).find(({ obstacle }) => obstacle === 'no quorum')
+  const quorumRisk = layout && singlePointsOfFailure(layout).find(({ obstacle }) => obstacle === 'no quorum')
   if (down.length > 0) {
     const silent = `${teller} gets no answer from the DCS ${down.length === 1 ? 'server' : 'servers'} at ${namesText(down)}`
     const count = `${storeServers.length - down.length} of ${storeServers.length} answer, and its quorum is ${Math.floor(storeServers.length / 2) + 1}`
-    const todo = `Start the DCS there, or repair the network.${fatal ? ' Until then, shut down no other host.' : ''}`
-    const text = `${silent}: ${count}${fatal ? `, so ${fatal.text}` : ''}`
-    return [{ code: 'dcs_server_absent', severity: fatal ? 'warning' : 'note', text, ways: [way('repair_dcs', todo)] }]
+    const todo = `Start the DCS there, or repair the network.${quorumRisk ? ' Until then, shut down no other host.' : ''}`
+    const text = `${silent}: ${count}${quorumRisk ? `, so ${quorumRisk.text}` : ''}`
+    return [
+      { code: 'dcs_server_absent', severity: quorumRisk ? 'warning' : 'note', text, ways: [way('repair_dcs', todo)] },
+    ]
   }
-  if (!fatal || !(settings.expectsRedundancy ?? layout.servers.length > 1)) return []
+  if (!quorumRisk || !(settings.expectsRedundancy ?? layout.servers.length > 1)) return []
   const ways = [
     way('repair_dcs', 'Run the DCS on at least three hosts, with one server on each.'),
     way('edit_config', 'If the DCS is meant to be this small, set expect_redundancy to false.'),
   ]
   return [
-    { reason: 'no_redundancy', severity: settings.expectsRedundancy ? 'warning' : 'note', text: fatal.text, ways },
+    { reason: 'no_redundancy', severity: settings.expectsRedundancy ? 'warning' : 'note', text: quorumRisk.text, ways },
   ]
 }

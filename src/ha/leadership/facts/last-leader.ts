@@ -11,23 +11,24 @@ import type { DcsTrust } from './dcs-trust.ts'
 import type { WalPosition } from './facts.ts'
 
 /**
- * The last view that had a leader, completed by the record of the last leader in `status`. That record outlives the leader's session, so it
- * can name a leader that this agent has never seen.
+ * Updates `lockedView`, the last view in which this agent saw a leader, with the record of the last leader in the current `status` key. That record
+ * outlives the leader's session, so it can name a leader that this agent has never seen.
  */
 export function withLastLeader(lockedView: ClusterView | null, view: ClusterView): ClusterView | null {
   const { leader: record, version } = view.status
   if (!record || version === null || !lockedView) return lockedView
-  const seen = lockOwner(lockedView)
+  const seenLeader = lockOwner(lockedView)
   if (
-    seen === record.name &&
+    seenLeader === record.name &&
     leaderMember(lockedView)?.data.connUrl &&
     lockedView.status.leader?.paused === record.paused
   )
     return lockedView
   // The record in `status` may be outdated: Patroni writes none, and on Kubernetes it leaves its predecessor's record in place. So the record
   // overrules the leader that this agent has seen only if the record or the reserved timeline has changed since.
-  const isNews = lockedView.status.leader?.name !== record.name || lockedView.status.timeline !== view.status.timeline
-  if (seen !== null && seen !== record.name && !isNews) return lockedView
+  const isRecordNewer =
+    lockedView.status.leader?.name !== record.name || lockedView.status.timeline !== view.status.timeline
+  if (seenLeader !== null && seenLeader !== record.name && !isRecordNewer) return lockedView
   const { name } = record
   const member: Member = { name, version, session: null, data: memberDataFrom(printLastLeader(record)) }
   const others = lockedView.members.filter((one) => one.name !== name)

@@ -21,20 +21,20 @@ export interface Ballot {
   /** `null`: the timeline is not known, so only positions are compared. */
   readonly timeline: Timeline | null
   readonly priority: number
-  /** `null`: votes are not counted. */
+  /** The `sync` key, whose voters must confirm this member; `null`: votes are not counted. */
   readonly quorum: SyncState | null
   /** The leader that the `sync` key names; `null`: synchronous replication is off. */
   readonly syncLeader: string | null
   readonly formerLeader: string | null
   /** The highest timeline number that any member has reserved for a promotion; `null`: none is known. */
   readonly reserved: Timeline | null
-  /** Members that will not take over themselves: this one does not stand back for their priority. */
+  /** Members that will not take over themselves. This member does not give way to them in a tie, whatever their priority. */
   readonly barred?: readonly string[]
   /** Between equal positions the site counts before the priority. */
   readonly siteRanks?: SiteRanks
 }
 
-/** `because` says why this member has not won. `lostTo` is the standing of the better member, and is absent if only votes are missing. */
+/** `because` says why this member has not won. `lostTo` says in what way the better member is better, and is absent if only votes are missing. */
 export type Comparison = (
   | { readonly won: true }
   | { readonly won: false; readonly because: string; readonly lostTo?: MemberVerdict }
@@ -47,9 +47,9 @@ export type Comparison = (
 
 /**
  * A member may lead if no answer shows a better candidate, and if it can prove that it has every acknowledged commit.
- *
- * In quorum mode the proof is an electing set (`electionSize`) of members whose WAL it has. Suppose that commits waited for any one
- * of b, c and d, and that d is silent. Then b must wait even if it is ahead of c, because a commit may be on d alone.
+ * In quorum mode the proof is an electing set: `quorum` + 1 members of the `sync` key, none of which has WAL that this member lacks. Each such member
+ * counts as a vote. Suppose that commits waited for any one of b, c and d, and that d is silent. Then b must wait even if it is ahead of c, because a
+ * commit may be on d alone.
  */
 export function compare(own: Ballot, answers: readonly PeerStatus[]): Comparison {
   const peers = answers.filter((peer) => peer.kind === 'reachable')

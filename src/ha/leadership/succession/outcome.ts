@@ -1,7 +1,7 @@
 /**
- * An election that has a winner is not enough for commits to resume. Without the lost host, the DCS must still have a majority, a member must lead,
- * and in strict mode that member must have a standby. This is the second half of the judge in succession.ts. The forecast of `status` calls it
- * with its own facts, which include refused logins and delayed replicas.
+ * Forecasts whether commits go on after the loss of one host. An election that has a winner (succession.ts) is not enough for that: the DCS must
+ * still have a majority, and in strict mode the leader must still have a standby. `status` calls this with its own facts, which include refused
+ * logins and delayed replicas.
  */
 import { type ClusterSettings, minimumSync, syncMode } from '../../../cluster/settings/settings.ts'
 

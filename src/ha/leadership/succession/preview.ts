@@ -28,48 +28,54 @@ import { knownPosition, synchronousStandby } from '../rules/race-rules.ts'
 import { bestCopyForRequest, candidateHasVotes } from '../rules/request-rules.ts'
 import { decide, type Verdict } from '../rules/rule.ts'
 
+/** The simulated election begins at this time, when the lock becomes free. */
 const FREE_SINCE = 0 as Instant
 
 /** The election follows `request`. Without one, a pause and the `failover` key are ignored. */
-type Contested = ClusterFacts & { readonly request?: FailoverRequest | null }
+type ElectionInput = ClusterFacts & { readonly request?: FailoverRequest | null }
 
 /**
  * How each member but the leader would fare if the leader were lost now. Any standby may happen to have the most WAL when the leader is lost, so
  * `fit` means that the member would win if it had the most WAL.
  * @param leader `null`: no member leads, and `fit` means that the candidate wins
- * @param leaderSays what the leader answers during the election; by default nothing
+ * @param leaderAnswer what the leader answers during the election; by default nothing
  */
 export function previewSuccession(
-  cluster: Contested,
+  cluster: ElectionInput,
   leader: string | null,
-  heard: readonly PeerStatus[],
-  leaderSays?: PeerStatus,
+  peerAnswers: readonly PeerStatus[],
+  leaderAnswer?: PeerStatus,
 ): readonly Prospect[] {
-  const said = cluster.view.members.map(
+  const currentAnswers = cluster.view.members.map(
     ({ name }): PeerStatus =>
-      (name === leader ? leaderSays : heard.find((one) => one.name === name)) ?? { kind: 'unreachable', name },
+      (name === leader ? leaderAnswer : peerAnswers.find((one) => one.name === name)) ?? { kind: 'unreachable', name },
   )
-  const answers = said.map((peer) => caughtUp(cluster, peer, said))
+  const answers = currentAnswers.map((peer) => answerAfterCatchUp(cluster, peer, currentAnswers))
   const rivals = answers.filter(({ name }) => name !== leader)
-  const first = rivals.filter((peer) => race(cluster, peer, answers, FREE_SINCE).objection === null)
+  const immediateWinners = rivals.filter(
+    (peer) => simulateCandidacy(cluster, peer, answers, FREE_SINCE).objection === null,
+  )
   const winners =
-    first.length > 0 ? first : rivals.filter((peer) => afterWaits(cluster, peer, answers).objection === null)
+    immediateWinners.length > 0
+      ? immediateWinners
+      : rivals.filter((peer) => verdictAfterWaits(cluster, peer, answers).objection === null)
   return rivals.map((peer): Prospect => {
-    const isForeign = peer.kind === 'reachable' && peer.inRecovery && peer.follows === undefined
-    const doubt = isForeign ? { unknown: 'runs Patroni or a release before 5.1' } : {}
-    if (winners.includes(peer)) return { ...consideredAs(peer, null), ...doubt }
-    const verdict = afterWaits(cluster, peer, leader === null ? answers : withOthersBehind(peer, answers))
-    if (verdict.objection === null) return { ...consideredAs(peer, null), yields: true, ...doubt }
-    const prospect = refusal(cluster, peer, verdict)
-    return prospect.verdict === 'not-allowed' ? prospect : { ...prospect, ...doubt }
+    const isOlderAgent = peer.kind === 'reachable' && peer.inRecovery && peer.follows === undefined
+    const uncertainty = isOlderAgent ? { unknown: 'runs Patroni or a release before 5.1' } : {}
+    if (winners.includes(peer)) return { ...consideredAs(peer, null), ...uncertainty }
+    const verdict = verdictAfterWaits(cluster, peer, leader === null ? answers : withOthersBehind(peer, answers))
+    // `yields`: the member is fit, but with the present WAL positions another member wins.
+    if (verdict.objection === null) return { ...consideredAs(peer, null), yields: true, ...uncertainty }
+    const prospect = prospectOfLoser(cluster, peer, verdict)
+    return prospect.verdict === 'not-allowed' ? prospect : { ...prospect, ...uncertainty }
   })
 }
 
 /** The forecast for a planned cluster, in which all members run, have the same WAL, and are synchronous if they may be. */
 export function previewAtBest({ view, settings }: ClusterFacts, leader: string): readonly Prospect[] {
   const sync = { ...EMPTY_VIEW.sync, leader, voters: previewStandbys({ view, settings }, leader, leader) }
-  const heard = view.members.map((member) => standbyAt(member, walEnd(1), clusterTimeline(EMPTY_VIEW.history)))
-  return previewSuccession({ view: { ...EMPTY_VIEW, members: view.members, sync }, settings }, leader, heard)
+  const peerAnswers = view.members.map((member) => standbyAt(member, walEnd(1), clusterTimeline(EMPTY_VIEW.history)))
+  return previewSuccession({ view: { ...EMPTY_VIEW, members: view.members, sync }, settings }, leader, peerAnswers)
 }
 
 /** The answer of a healthy standby at this position. */
@@ -104,16 +110,26 @@ export function previewStandbys({ view, settings }: ClusterFacts, primary: strin
   return orderBySite(policy, standbys).map(({ name }) => name)
 }
 
-/** The verdict once each bounded wait is over. The wait for a better member ends the election, because that member is expected to win. */
-function afterWaits(cluster: Contested, own: PeerStatus, all: readonly PeerStatus[], now = FREE_SINCE): Verdict {
-  const verdict = race(cluster, own, all, now)
+/**
+ * A member's verdict once each of its time-limited waits has run out. A wait for a better member is not run out, because that member is expected to
+ * win.
+ */
+function verdictAfterWaits(
+  cluster: ElectionInput,
+  own: PeerStatus,
+  all: readonly PeerStatus[],
+  now = FREE_SINCE,
+): Verdict {
+  const verdict = simulateCandidacy(cluster, own, all, now)
   const { wait } = verdict
-  return wait?.until == null || wait.name === 'better member' ? verdict : afterWaits(cluster, own, all, wait.until)
+  return wait?.until == null || wait.name === 'better member'
+    ? verdict
+    : verdictAfterWaits(cluster, own, all, wait.until)
 }
 
 /** Decides for one member as `judgeCandidacy` and `collectPromises` do. It assumes that the agent has run and read the DCS for a long time. */
-function race(
-  { view, settings, request = null }: Contested,
+function simulateCandidacy(
+  { view, settings, request = null }: ElectionInput,
   own: PeerStatus,
   all: readonly PeerStatus[],
   now: Instant,
@@ -151,6 +167,7 @@ function race(
   const { position, answers } = facts
   if (verdict.objection !== null || position === null || !isQuorumActive(facts) || contestOf(facts) === 'ordered-to-me')
     return verdict
+  // In quorum mode the winner also needs promises: enough synchronous standbys must have stopped confirming the old primary's WAL.
   const reserved = view.status.timeline ?? null
   const promised = judgePromises({ name, sync: view.sync, position, answers, reserved, hasEnded: true })
   if (promised.kind === 'promote') return verdict
@@ -158,8 +175,8 @@ function race(
 }
 
 /** A member's answer as it would be after it has streamed the WAL of a standby that is ahead and will not lead. */
-function caughtUp(cluster: Contested, peer: PeerStatus, all: readonly PeerStatus[]): PeerStatus {
-  const { catchUpFrom } = race(cluster, peer, all, FREE_SINCE)
+function answerAfterCatchUp(cluster: ElectionInput, peer: PeerStatus, all: readonly PeerStatus[]): PeerStatus {
+  const { catchUpFrom } = simulateCandidacy(cluster, peer, all, FREE_SINCE)
   const source = all.find(({ name }) => name === catchUpFrom)
   if (peer.kind !== 'reachable' || source?.kind !== 'reachable' || isNostream(peer.tags)) return peer
   return source.timeline === peer.timeline ? { ...peer, lsn: source.lsn } : peer
@@ -175,25 +192,25 @@ function withOthersBehind(best: PeerStatus, all: readonly PeerStatus[]): readonl
   )
 }
 
-const COMPARING = [bestCopy, bestCopyForRequest, candidateHasVotes].map(({ name }) => name)
+const WAL_COMPARISON_RULES = [bestCopy, bestCopyForRequest, candidateHasVotes].map(({ name }) => name)
 
 /** Names the objection in the terms of the journal. If a rule has no such term, its own reason is passed on. */
-function refusal(cluster: ClusterFacts, peer: PeerStatus, { objection, considered }: Verdict): Prospect {
-  const as = (verdict: MemberVerdict): Prospect => ({ member: peer.name, verdict })
+function prospectOfLoser(cluster: ClusterFacts, peer: PeerStatus, { objection, considered }: Verdict): Prospect {
+  const withVerdict = (verdict: MemberVerdict): Prospect => ({ member: peer.name, verdict })
   const rule = objection?.rule
-  if (rule === synchronousStandby.name) return as('not-synchronous')
-  if (rule === knownPosition.name) return as('unreachable')
+  if (rule === synchronousStandby.name) return withVerdict('not-synchronous')
+  if (rule === knownPosition.name) return withVerdict('unreachable')
   if (peer.kind === 'unreachable')
-    return as(OWN_RULES.some(({ name }) => name === rule) ? 'not-allowed' : 'unreachable')
+    return withVerdict(OWN_RULES.some(({ name }) => name === rule) ? 'not-allowed' : 'unreachable')
   const own = inability(peer) ?? dataObjection({ ...cluster, position: positionOf(peer) })
-  const onOldTimeline = { ...as('old-timeline'), detail: { timeline: peer.timeline } }
+  const onOldTimeline = { ...withVerdict('old-timeline'), detail: { timeline: peer.timeline } }
   // The member lacks more than the positions show, because its WAL past the fork does not count.
   if (own?.rule === 'too-far-behind' && own.lostBytes > own.neededLsn - peer.lsn) return onOldTimeline
   if (own) return consideredAs(peer, own)
   const rival = considered.find(({ verdict }) => verdict === 'primary' || verdict === 'ahead')
-  if (!COMPARING.includes(rule ?? '') || rival?.verdict === 'primary')
-    return { ...as('passed-over'), because: objection?.because ?? '' }
+  if (!WAL_COMPARISON_RULES.includes(rule ?? '') || rival?.verdict === 'primary')
+    return { ...withVerdict('passed-over'), because: objection?.because ?? '' }
   if (rival?.detail && rival.detail.timeline !== peer.timeline) return onOldTimeline
-  if (rival?.detail) return { ...as('behind'), detail: rival.detail }
-  return as(considered.some(({ verdict }) => verdict.startsWith('equal-')) ? 'equal' : 'too-few-votes')
+  if (rival?.detail) return { ...withVerdict('behind'), detail: rival.detail }
+  return withVerdict(considered.some(({ verdict }) => verdict.startsWith('equal-')) ? 'equal' : 'too-few-votes')
 }

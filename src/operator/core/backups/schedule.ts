@@ -19,7 +19,10 @@ export interface ScheduleVerdict {
 /** A schedule keeps this many of its failed Backups, so that their reasons can still be read. */
 const FAILURES_KEPT = 3
 
-/** The manifest alone does not tell, because `min_instances` may keep the cluster running. The status alone lags behind a start. */
+/**
+ * Whether the cluster is scaled to 0 and has stopped. The manifest alone does not tell, because `min_instances` may keep the cluster running. The
+ * status alone lags behind a start.
+ */
 function isStopped(cluster: JsonObject | null): boolean {
   return valueAt(cluster, 'spec', 'numberOfInstances') === 0 && textAt(cluster, 'status', 'phase') === 'Stopped'
 }
@@ -41,25 +44,25 @@ export function judgeSchedule(
     ...own.filter((backup) => phaseOf(backup) === 'Expired'),
     ...own.filter((backup) => phaseOf(backup) === 'Failed').slice(0, -FAILURES_KEPT),
   ]
-  const idle = (reason: string | null, nextMs: number | null): ScheduleVerdict => {
+  const withoutBackup = (reason: string | null, nextMs: number | null): ScheduleVerdict => {
     const nextScheduleTime = nextMs === null ? null : printMoment(nextMs)
     return { backup: null, status: { reason, nextScheduleTime }, nextMs, obsolete }
   }
   const text = textAt(schedule, 'spec', 'schedule')
   const times = dueTimes(text, nowMs)
   if (!times)
-    return idle(
+    return withoutBackup(
       `spec.schedule is ${shortForm(text)}: expected times such as "0 2 * * *", "daily 02:00" or "every 6 hours"`,
       null,
     )
-  if (valueAt(schedule, 'spec', 'suspend') === true) return idle('spec.suspend is true', null)
-  if (isStopped(cluster)) return idle('the cluster is stopped: backups are skipped until it runs again', null)
+  if (valueAt(schedule, 'spec', 'suspend') === true) return withoutBackup('spec.suspend is true', null)
+  if (isStopped(cluster)) return withoutBackup('the cluster is stopped: backups are skipped until it runs again', null)
   const createdMs = momentMs(textAt(schedule, 'metadata', 'creationTimestamp')) ?? nowMs
-  const doneMs = momentMs(textAt(schedule, 'status', 'lastScheduleTime'))
-  const isAtOnce = doneMs === null && valueAt(schedule, 'spec', 'immediate') === true
-  if (!isAtOnce && times.lastMs <= (doneMs ?? createdMs)) return idle(null, times.nextMs)
-  const open = own.find(isOpen)
-  if (open) return idle(`waits for the Backup ${textAt(open, 'metadata', 'name')}`, times.nextMs)
+  const lastScheduledMs = momentMs(textAt(schedule, 'status', 'lastScheduleTime'))
+  const isImmediate = lastScheduledMs === null && valueAt(schedule, 'spec', 'immediate') === true
+  if (!isImmediate && times.lastMs <= (lastScheduledMs ?? createdMs)) return withoutBackup(null, times.nextMs)
+  const running = own.find(isOpen)
+  if (running) return withoutBackup(`waits for the Backup ${textAt(running, 'metadata', 'name')}`, times.nextMs)
   const at = printMoment(Math.max(createdMs, times.lastMs))
   const metadata = {
     name: `${name}-${at.replace(/\D/g, '')}`,
@@ -67,6 +70,6 @@ export function judgeSchedule(
     labels: { [SCHEDULE_LABEL]: name },
   }
   const spec = { cluster: mapAt(schedule, 'spec', 'cluster'), type: textAt(schedule, 'spec', 'type') }
-  const verdict = idle(null, times.nextMs)
+  const verdict = withoutBackup(null, times.nextMs)
   return { ...verdict, backup: { ...BACKUP, metadata, spec }, status: { ...verdict.status, lastScheduleTime: at } }
 }

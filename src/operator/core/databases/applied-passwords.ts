@@ -5,7 +5,10 @@
 import { type JsonObject, parseJson } from '../../../cluster/text/json.ts'
 import { listAt, textAt } from '../fields.ts'
 
-/** Pods read these passwords when they start. A password is empty if the cluster has no such user. */
+/**
+ * Pods read these passwords when they start. A password is empty if the cluster has no such user. `agent` is the operator's password for the agents'
+ * REST API, and `router` is the one with which the routers in the pooler pods call that API.
+ */
 export type SystemPasswords = Readonly<
   Record<'superuser' | 'replication' | 'pooler' | 'exporter' | 'agent' | 'router', string>
 >
@@ -48,21 +51,23 @@ export function appliedAfter(
   wanted: SystemPasswords,
   areMembersCurrent = false,
 ): AppliedPasswords {
-  const nothingEarlier = { previousSuperuser: '', previousAgent: '', routerOfPoolers: wanted.router, nextRouters: [] }
-  if (before === null) return { ...wanted, ...nothingEarlier, memberChanges: 0, poolerChanges: 0 }
-  const isNew = (key: keyof SystemPasswords): boolean => ![wanted[key], ''].includes(before[key]) && wanted[key] !== ''
-  const ofMembers = ['superuser', 'replication', 'exporter', 'agent', 'router'] as const
-  const spreading = areMembersCurrent ? [] : before.nextRouters
-  const nextRouters = isNew('router') ? [...before.nextRouters, wanted.router] : spreading
-  const stillInUse = areMembersCurrent ? '' : before.previousAgent
+  const noChangeUnderWay = { previousSuperuser: '', previousAgent: '', routerOfPoolers: wanted.router, nextRouters: [] }
+  if (before === null) return { ...wanted, ...noChangeUnderWay, memberChanges: 0, poolerChanges: 0 }
+  const hasChanged = (key: keyof SystemPasswords): boolean =>
+    ![wanted[key], ''].includes(before[key]) && wanted[key] !== ''
+  const usedByMembers = ['superuser', 'replication', 'exporter', 'agent', 'router'] as const
+  const pendingRouters = areMembersCurrent ? [] : before.nextRouters
+  const nextRouters = hasChanged('router') ? [...before.nextRouters, wanted.router] : pendingRouters
+  const agentPasswordInUse = areMembersCurrent ? '' : before.previousAgent
   return {
     ...wanted,
-    previousSuperuser: isNew('superuser') ? before.superuser : before.previousSuperuser,
-    previousAgent: stillInUse || (isNew('agent') ? before.agent : ''),
+    previousSuperuser: hasChanged('superuser') ? before.superuser : before.previousSuperuser,
+    previousAgent: agentPasswordInUse || (hasChanged('agent') ? before.agent : ''),
     routerOfPoolers: nextRouters.length > 0 ? before.routerOfPoolers : wanted.router,
     nextRouters,
-    memberChanges: before.memberChanges + Number(ofMembers.some(isNew)),
-    poolerChanges: before.poolerChanges + Number(isNew('pooler') || nextRouters.length !== before.nextRouters.length),
+    memberChanges: before.memberChanges + Number(usedByMembers.some(hasChanged)),
+    poolerChanges:
+      before.poolerChanges + Number(hasChanged('pooler') || nextRouters.length !== before.nextRouters.length),
   }
 }
 

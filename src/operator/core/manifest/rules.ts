@@ -1,3 +1,6 @@
+// The validation rules of the `postgresql` CRD, written in CEL (Common Expression Language). With them the API server refuses an impossible change on
+// `kubectl apply`, before the operator sees it. `self` is the new object and `oldSelf` the stored one.
+
 import type { JsonObject } from '../../../cluster/text/json.ts'
 import { STORAGE_FIELDS } from '../backups/section.ts'
 import { CLUSTER_NAME, NAME_MAX } from './manifest.ts'
@@ -22,7 +25,7 @@ const rule = (holds: string, message: string, more: { fieldPath?: string; words?
  * Builds a CEL rule that compares a field's new value, by `holds`, with its previous value in the spec and with its actual value in the status. One
  * passing comparison is enough. So a change that never took effect, such as a volume size that was never reached, can be undone.
  */
-const eitherOf = (path: string, status: string, holds: (now: string, before: string) => string): string =>
+const holdsForSpecOrStatus = (path: string, status: string, holds: (now: string, before: string) => string): string =>
   `${holds(`self.${path}`, `oldSelf.${path}`)} || ` +
   `(has(oldSelf.status) && has(oldSelf.status.${status}) && ${holds(`self.${path}`, `oldSelf.status.${status}`)})`
 
@@ -30,7 +33,7 @@ const isAtLeast = (size: string, least: string): string =>
   `(!isQuantity(${least}) || (isQuantity(${size}) && !quantity(${size}).isLessThan(quantity(${least}))))`
 
 const neverShrinks = (field: string, unless = ''): JsonObject =>
-  rule(unless + eitherOf(`spec.${field}.size`, `${field}Size`, isAtLeast), 'a volume cannot shrink', {
+  rule(unless + holdsForSpecOrStatus(`spec.${field}.size`, `${field}Size`, isAtLeast), 'a volume cannot shrink', {
     fieldPath: `.spec.${field}.size`,
     words: `'a volume cannot shrink from ' + oldSelf.spec.${field}.size + ' to ' + self.spec.${field}.size`,
   })
@@ -64,7 +67,7 @@ export const OBJECT_RULES: readonly JsonObject[] = [
   rule(
     // An older version is allowed in two cases: it is `status.previousMajorVersion`, whose data an unfinished upgrade still has, or the cluster has
     // never run and so has no data.
-    `${eitherOf('spec.postgresql.version', 'majorVersion', (now, before) => `int(${now}) >= int(${before})`)} || ` +
+    `${holdsForSpecOrStatus('spec.postgresql.version', 'majorVersion', (now, before) => `int(${now}) >= int(${before})`)} || ` +
       '(has(oldSelf.status) && has(oldSelf.status.previousMajorVersion) && self.spec.postgresql.version == oldSelf.status.previousMajorVersion) || ' +
       "(has(oldSelf.status) && has(oldSelf.status.PostgresClusterStatus) && !has(oldSelf.status.majorVersion) && oldSelf.status.PostgresClusterStatus in ['Creating', 'CreateFailed'])",
     'PostgreSQL cannot go back to an older major version',
@@ -76,7 +79,7 @@ export const OBJECT_RULES: readonly JsonObject[] = [
   ),
 ]
 
-const NO_MEMBERS_OR_HA = 'self.numberOfInstances == 0 || !has(self.patroni)'
+const NO_MEMBERS_OR_PATRONI_SECTION = 'self.numberOfInstances == 0 || !has(self.patroni)'
 
 /** These rules are attached to `spec`, so they do not keep the operator from writing the status of an older object that breaks them. */
 export const SPEC_RULES: readonly JsonObject[] = [
@@ -93,13 +96,13 @@ export const SPEC_RULES: readonly JsonObject[] = [
     { fieldPath: '.backup' },
   ),
   rule(
-    `${NO_MEMBERS_OR_HA} || !has(self.patroni.synchronous_node_count) || self.patroni.synchronous_node_count <= 1 || ` +
+    `${NO_MEMBERS_OR_PATRONI_SECTION} || !has(self.patroni.synchronous_node_count) || self.patroni.synchronous_node_count <= 1 || ` +
       'self.numberOfInstances > self.patroni.synchronous_node_count',
     'expected more members than spec.patroni.synchronous_node_count: the primary and its synchronous standbys',
     { fieldPath: '.numberOfInstances' },
   ),
   rule(
-    `${NO_MEMBERS_OR_HA} || !has(self.patroni.synchronous_mode_strict) || !self.patroni.synchronous_mode_strict || ` +
+    `${NO_MEMBERS_OR_PATRONI_SECTION} || !has(self.patroni.synchronous_mode_strict) || !self.patroni.synchronous_mode_strict || ` +
       'self.numberOfInstances > 1',
     'expected at least 2 members: with spec.patroni.synchronous_mode_strict a primary without a standby takes no writes',
     { fieldPath: '.numberOfInstances' },

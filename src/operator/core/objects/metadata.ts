@@ -22,10 +22,10 @@ export function inheritedMetadata(manifest: Manifest, settings: Settings, kind: 
     ...inherited(manifest, settings, 'annotations'),
     ...(kind === 'StatefulSet' || kind === 'Deployment' ? forDownscaler(manifest, settings) : {}),
   }
-  // Some objects get no owner reference, because the garbage collector ignores deletion protection, and would delete Secrets that the settings
-  // keep.
+  // A cluster with deletion protection (`isGuarded`) gets no owner references, because the garbage collector ignores that protection. A Secret gets
+  // none if the settings say that it outlives the cluster.
   const isOwned =
-    settings.enable_owner_references && !manifest.isGuarded && (kind !== 'Secret' || keepsNothing(settings))
+    settings.enable_owner_references && !manifest.isGuarded && (kind !== 'Secret' || deletesVolumesAndSecrets(settings))
   const owner = {
     apiVersion: API_VERSION,
     kind: 'postgresql',
@@ -41,7 +41,7 @@ export function inheritedMetadata(manifest: Manifest, settings: Settings, kind: 
 }
 
 /** Tells whether the settings delete both the volumes and the Secrets with a cluster. If the volumes stay, their passwords have to stay too. */
-function keepsNothing(settings: Settings): boolean {
+function deletesVolumesAndSecrets(settings: Settings): boolean {
   return settings.enable_secrets_deletion && settings.enable_persistent_volume_claim_deletion
 }
 

@@ -10,23 +10,25 @@ export type ManagedPaths = readonly string[]
  * @returns `null` if nothing has to change
  */
 export function configurationPatch(current: JsonObject, wanted: JsonObject, managed: ManagedPaths): JsonObject | null {
-  const now = managedPaths(wanted)
-  const removed = managed.filter((path) => !now.includes(path)).map((path) => JSON.parse(path) as readonly string[])
-  const nulls = removed
-    .flatMap((path) => removal(path, wanted))
+  const wantedPaths = managedPaths(wanted)
+  const removed = managed
+    .filter((path) => !wantedPaths.includes(path))
+    .map((path) => JSON.parse(path) as readonly string[])
+  const deletions = removed
+    .flatMap((path) => pathsToDelete(path, wanted))
     .filter((path) => valueAt(current, ...path) !== undefined)
-  const changed = now
+  const changed = wantedPaths
     .map((path) => JSON.parse(path) as readonly string[])
     .filter((path) => !isSame(valueAt(current, ...path), valueAt(wanted, ...path)))
-  if (nulls.length === 0 && changed.length === 0) return null
+  if (deletions.length === 0 && changed.length === 0) return null
   let patch: JsonObject = {}
-  for (const path of nulls) patch = withValue(patch, path, null)
+  for (const path of deletions) patch = withValue(patch, path, null)
   for (const path of changed) patch = withValue(patch, path, valueAt(wanted, ...path) ?? null)
   return patch
 }
 
 /** A slot is removed as a whole. If only its values were removed, it would be a physical slot that holds WAL for ever. */
-function removal(path: readonly string[], wanted: JsonObject): readonly (readonly string[])[] {
+function pathsToDelete(path: readonly string[], wanted: JsonObject): readonly (readonly string[])[] {
   const slot = path.slice(0, 2)
   if (isSlot(slot) && valueAt(wanted, ...slot) === undefined) return [slot]
   return valueAt(wanted, ...path) === undefined ? [path] : []

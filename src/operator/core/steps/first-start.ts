@@ -1,8 +1,8 @@
-/*
- * Decides whether a change of the manifest may still reach the `bootstrap` section of the pods, which replaces them.
- *
- * Invariant: it never does in a cluster that has data or is getting them. A missing `initialize` key alone does not prove that, because the DCS may
- * have been wiped, or the cluster may have been created over kept volumes. So the pods have to confirm it.
+/**
+ * A cluster whose first start has failed, for example because of a wrong clone source, needs a corrected `bootstrap` section in its pods. This file
+ * decides whether a change of the manifest may still change that section, which replaces the pods.
+ * Invariant: it never may in a cluster that has data or is getting them. A missing `initialize` key alone does not prove that there are none, because
+ * the DCS may have been wiped, or the cluster may have been created over kept volumes. So the pods' status has to confirm it.
  */
 import type { Json, JsonObject } from '../../../cluster/text/json.ts'
 import { listAt, textAt, valueAt } from '../fields.ts'

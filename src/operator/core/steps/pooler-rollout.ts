@@ -1,3 +1,5 @@
+// Describes, for the cluster's status, why the operator waits for the PgBouncer pods (poolers), and says when that wait has lasted too long.
+
 import type { JsonObject } from '../../../cluster/text/json.ts'
 import { isObserved, listAt, textAt, valueAt } from '../fields.ts'
 import { podTrouble } from './pod-trouble.ts'

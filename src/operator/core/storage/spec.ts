@@ -1,3 +1,5 @@
+// Reads and checks `spec.volume` and `spec.walVolume` of a cluster's manifest.
+
 import type { Json } from '../../../cluster/text/json.ts'
 import { textAt } from '../fields.ts'
 import { amountOf } from '../manifest/quantity.ts'

@@ -1,3 +1,6 @@
+// Finds the settings that wait for a restart of PostgreSQL. `pg_settings.pending_restart` alone does not tell: it is wrong for settings that the agent
+// passes on the command line, and it can stay set after a change was undone. This file also waits for a reload to take effect.
+
 import { later } from '../../../cluster/time.ts'
 import { COMMAND_LINE_PARAMETERS } from '../../../config/enforced-parameters.ts'
 import type { Config } from '../../../config/types.ts'

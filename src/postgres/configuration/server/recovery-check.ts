@@ -28,7 +28,7 @@ import { liveSettings } from './live-settings.ts'
  * A check that finds no difference stays valid for this long. It has to be repeated, because the user can change the files, but reading them is
  * costly.
  */
-const NOTHING_DIFFERS_MS = 60_000
+const MATCH_VALID_MS = 60_000
 /** For so long a session and the WAL receiver may still show the settings from before a reload. */
 const RELOAD_MS = 1000
 
@@ -62,6 +62,7 @@ export class RecoveryCheck {
       ? { sender: seen.walReceiver.sender ?? null, slotName: seen.walReceiver.slotName }
       : null
     const wantedText = JSON.stringify([wanted.connection, ...wanted.settings(passwordFile.path)])
+    // A fingerprint of the inputs. While it stays the same, an earlier check that found no difference is reused.
     const question = JSON.stringify([
       wantedText,
       receiver,
@@ -69,12 +70,12 @@ export class RecoveryCheck {
       this.#serverKey,
       seen?.configurationLoadedAt,
     ])
-    const settled = this.#lastMatch
-    if (settled?.question === question && elapsedMs(settled.at, clock.now()) < NOTHING_DIFFERS_MS) return 'none'
+    const lastMatch = this.#lastMatch
+    if (lastMatch?.question === question && elapsedMs(lastMatch.at, clock.now()) < MATCH_VALID_MS) return 'none'
     const found = await this.#findDifference(wanted, seen !== null, receiver, signal)
     this.#lastMatch = found === 'none' ? { question, at: clock.now() } : null
     if (found === 'unknown') return 'none'
-    const isByHand = await this.#isByHand(wantedText, found)
+    const isByHand = await this.#isCausedByDba(wantedText, found)
     this.isKeptInPause = found !== 'none' && isByHand && (await files.scopeOf('repair')) === 'nothing'
     if (this.isKeptInPause || found === 'none') return 'none'
     // A missing standby.signal normally calls for a restart. It does not if the file is gone because the DBA is promoting the server.
@@ -91,14 +92,17 @@ export class RecoveryCheck {
    * Whether only the DBA can have caused the difference, in which case it stays during a pause. A difference that comes from a new leader or a
    * changed configuration is removed even in a pause.
    */
-  async #isByHand(text: string, found: RecoveryDifference): Promise<boolean> {
+  async #isCausedByDba(text: string, found: RecoveryDifference): Promise<boolean> {
     const { files } = this.#parts
     const server = this.#serverKey
     if (this.#lastWanted?.server !== server) {
-      const altered = settingsIn(files.state.isReadElsewhere ? null : await readText(autoConfPath(files.config())))
+      const alterSystemSettings = settingsIn(
+        files.state.isReadElsewhere ? null : await readText(autoConfPath(files.config())),
+      )
       const isEdited = this.#lastWanted?.text === text && this.#lastWanted.isByHand && (await this.#hasOwnFile())
-      this.#lastWanted = { server, text, isByHand: isEdited || [...altered.keys()].some(isRecoverySetting) }
+      this.#lastWanted = { server, text, isByHand: isEdited || [...alterSystemSettings.keys()].some(isRecoverySetting) }
     } else if (this.#lastWanted.text !== text) this.#lastWanted = { server, text, isByHand: false }
+    // The server has the wanted settings now, so any later difference from them is the DBA's doing.
     if (found === 'none') this.#lastWanted.isByHand = true
     return this.#lastWanted.isByHand
   }
@@ -143,13 +147,13 @@ export class RecoveryCheck {
   ): Promise<RecoveryDifference | 'on its way' | 'unknown'> {
     const { clock, files, server, sql } = this.#parts
     const path = mainFilePath(files.config())
-    const ofText = (text: string | null): RecoveryDifference | 'unknown' =>
+    const differenceFromFile = (text: string | null): RecoveryDifference | 'unknown' =>
       text === null ? 'unknown' : this.#compare(wanted, recoveryByLines(settingsIn(text), files.majorVersion), null)
     // A standby that still starts may be waiting for WAL from a leader that is gone.
-    if (isStarting(server.state)) return ofText((await readText(path)) ?? '')
+    if (isStarting(server.state)) return differenceFromFile((await readText(path)) ?? '')
     const isReloading = server.reloadedAt !== null && elapsedMs(server.reloadedAt, clock.now()) < RELOAD_MS
     const live = acceptsQueries ? await liveSettings(sql, path, RECOVERY_NAMES, signal) : null
-    const written = ofText(files.state.recovery && files.managed.textOf(path))
+    const written = differenceFromFile(files.state.recovery && files.managed.textOf(path))
     if (!live) return written === 'none' ? 'on its way' : written
     const difference = this.#compare(wanted, [...live.values()], receiver)
     return difference === 'reload' && isReloading && written === 'none' ? 'on its way' : difference
@@ -160,14 +164,14 @@ export class RecoveryCheck {
     const { connection } = wanted
     const settings = wanted.settings(passwordFile.path)
     const { host, port } = receiver?.sender ?? connection ?? {}
-    const isConnectedRight = !connection || (host === connection['host'] && port === connection['port'])
+    const isOnWantedUpstream = !connection || (host === connection['host'] && port === connection['port'])
     /**
      * Returns the value that is really in effect. If that is equivalent to the wanted value, it returns the wanted text, so that the two compare as
      * equal.
      */
     const inEffect = ({ name, setting, changedBy }: LiveSetting): string => {
       const value = valueOf(settings, name) ?? ''
-      if (name === 'primary_conninfo' && !isConnectedRight) return `host=${host} port=${port}`
+      if (name === 'primary_conninfo' && !isOnWantedUpstream) return `host=${host} port=${port}`
       if (name === 'primary_conninfo' && connectsAlike(setting, value, connection?.['password'], files.majorVersion))
         return value
       if (name === 'primary_slot_name' && setting === value && value !== '' && receiver) return receiver.slotName ?? ''
