@@ -4,11 +4,11 @@ import { isTruthy, parseBool, shortForm, textForm } from '../../cluster/text/val
 import { parseLsn } from '../../cluster/wal/lsn.ts'
 import type { Finding } from '../sections/section.ts'
 
-const SPELLINGS = ['slots', 'permanent_slots', 'permanent_replication_slots']
+const SLOT_SECTION_NAMES = ['slots', 'permanent_slots', 'permanent_replication_slots']
 
 /** Finds the slot entries of a dynamic document that would not create the intended slot. */
 export function slotFindings(document: JsonObject): Finding[] {
-  const each = (key: string, fault: (name: string, value: Json) => Omit<Finding, 'path'> | null): Finding[] => {
+  const checkEntries = (key: string, fault: (name: string, value: Json) => Omit<Finding, 'path'> | null): Finding[] => {
     const entries = document[key]
     return Object.entries(isObject(entries) ? entries : {}).flatMap(([name, value]) => {
       const found = fault(name, value)
@@ -16,8 +16,8 @@ export function slotFindings(document: JsonObject): Finding[] {
     })
   }
   return [
-    ...SPELLINGS.flatMap((key) => each(key, slotFault)),
-    ...each('acknowledged_slot_gaps', (_, value) =>
+    ...SLOT_SECTION_NAMES.flatMap((key) => checkEntries(key, slotFault)),
+    ...checkEntries('acknowledged_slot_gaps', (_, value) =>
       value !== null && parseLsn(value) === null
         ? error(`${shortForm(value)} acknowledges nothing; expected: an LSN such as 0/3000060`)
         : null,
@@ -52,7 +52,7 @@ function slotFault(name: string, value: Json): Omit<Finding, 'path'> | null {
 
 /** Slots under `postgresql` need their own check, because there any unknown mapping passes for a replica method. */
 function misplacedSlots(section: Json | undefined): Finding[] {
-  return SPELLINGS.filter((key) => isObject(section) && isObject(section[key])).map((key) => ({
+  return SLOT_SECTION_NAMES.filter((key) => isObject(section) && isObject(section[key])).map((key) => ({
     ...error(`has no effect here: it counts as ${key}, at the top level`),
     path: ['postgresql', key],
   }))

@@ -18,14 +18,19 @@ interface Deps {
 }
 
 /** The most attempts for one write, while its znodes keep changing between the read and the write. */
-const ROUNDS = 8
+const ATTEMPTS_MAX = 8
 /** The largest request in bytes. By default a server closes the connection on which a longer one arrives. */
-const LONGEST = 1_048_000
+const REQUEST_MAX_BYTES = 1_048_000
 /** After these errors the next attempt may succeed, on a new connection if the server has closed the current one. */
 const SESSION_FAULTS: readonly number[] = [FAULT.sessionExpired, FAULT.sessionMoved]
 const FORBIDDEN: readonly number[] = [FAULT.noAuth, FAULT.invalidAcl, FAULT.authFailed, FAULT.noChildrenForEphemerals]
 
-/** Makes conditional writes. It reads the znodes of the conditions, and then writes in one transaction that fails if they have changed. */
+/**
+ * Makes conditional writes to ZooKeeper, whose transactions can check only the versions of znodes, not their content. So it reads the znodes of the
+ * conditions, and then writes in one transaction that fails if they have changed. In that case it starts again.
+ * After an attempt without an answer the write is `doubtful`: it may have been applied. From then on it is reported as applied if the znode shows it,
+ * and never as refused.
+ */
 export class Writer {
   readonly #deps: Deps
 
@@ -38,12 +43,12 @@ export class Writer {
     // This becomes true once an attempt has got no answer, and so may have been applied.
     let doubtful = false
     let reason = 'others keep changing it'
-    for (let round = 1; round <= ROUNDS; round += 1) {
+    for (let round = 1; round <= ATTEMPTS_MAX; round += 1) {
       const connection = await session.connected(budget, write.effort)
       if (typeof connection === 'string') return { kind: 'unknown', reason: connection }
-      const outcome: WriteOutcome | Again =
+      const outcome: WriteOutcome | Retry =
         round === 1 && this.#isOwnKeyOverwrite(write)
-          ? await this.#send(write, [this.#overwriting(write)], { connection, doubtful, budget })
+          ? await this.#send(write, [this.#overwriteStep(write)], { connection, doubtful, budget })
           : await this.#attempt(write, connection, doubtful, budget)
       if (outcome.kind !== 'again') return outcome
       doubtful ||= outcome.doubtful
@@ -54,8 +59,8 @@ export class Writer {
   }
 
   /**
-   * Lets a quorum confirm that the znode exists, and then reads its owner on the same connection, so that the read is no older than the
-   * confirmation. The confirmation changes nothing, so it wakes no watcher.
+   * Confirms that this session still holds the key, and returns its lease. A quorum confirms that the znode exists, and the owner is then read on the
+   * same connection, so that the read is no older than the confirmation. The confirmation changes nothing, so it wakes no watcher.
    */
   async prove({ key, text }: Pick<Held, 'key' | 'text'>, budget: Budget): Promise<KeepOutcome> {
     const { session } = this.#deps
@@ -113,7 +118,7 @@ export class Writer {
     connection: Connection,
     doubtful: boolean,
     budget: Budget,
-  ): Promise<WriteOutcome | Again> {
+  ): Promise<WriteOutcome | Retry> {
     const { session, acl } = this.#deps
     const { key, to, when } = write
     const keys = [...(write.strictVersion ? [WITNESS] : []), key, ...when.flat().map((condition) => condition.key)]
@@ -156,7 +161,7 @@ export class Writer {
     return !isConditional && known !== null && known.text !== to?.text && known.session === String(session.id)
   }
 
-  #overwriting({ key, to }: Write): Step {
+  #overwriteStep({ key, to }: Write): Step {
     return { kind: 'set', path: this.#path(key), text: to?.text ?? '', version: ANY_VERSION }
   }
 
@@ -164,19 +169,19 @@ export class Writer {
     write: Write,
     steps: readonly Step[],
     { node, connection, doubtful, budget }: Sending,
-  ): Promise<WriteOutcome | Again> {
+  ): Promise<WriteOutcome | Retry> {
     const { session } = this.#deps
     const { key, to } = write
     const body = multi(steps)
-    if (body.length > LONGEST) {
+    if (body.length > REQUEST_MAX_BYTES) {
       return { kind: 'forbidden', reason: `${key} has ${body.length} bytes, more than ZooKeeper takes (1 MiB)` }
     }
     const asked = await session.ask(connection, REQUEST.multi, body, readMulti, budget)
     if (asked.kind === 'lost') return again(asked.reason, asked.sent)
-    if (asked.kind === 'fault') return this.#refused(asked.code, steps[0], connection, doubtful, budget)
+    if (asked.kind === 'fault') return this.#handleRefusal(asked.code, steps[0], connection, doubtful, budget)
     const { value: outcome, zxid, sentAt } = asked
     if (outcome.kind === 'refused') {
-      return this.#refused(outcome.fault, steps[outcome.step], connection, doubtful, budget)
+      return this.#handleRefusal(outcome.fault, steps[outcome.step], connection, doubtful, budget)
     }
     const isUnchanged = steps.at(-1)?.kind === 'check'
     const written = isUnchanged && node ? String(node.stat.writtenBy) : String(zxid)
@@ -185,13 +190,13 @@ export class Writer {
     return { kind: 'applied', version: to ? version(written) : null, lease }
   }
 
-  async #refused(
+  async #handleRefusal(
     fault: number,
     step: Step | undefined,
     connection: Connection,
     doubtful: boolean,
     budget: Budget,
-  ): Promise<WriteOutcome | Again> {
+  ): Promise<WriteOutcome | Retry> {
     const reason = `ZooKeeper answered ${faultText(fault)}`
     if (SESSION_FAULTS.includes(fault)) {
       connection.close(reason)
@@ -199,15 +204,15 @@ export class Writer {
     }
     if (FORBIDDEN.includes(fault)) return { kind: doubtful ? 'unknown' : 'forbidden', reason }
     if (fault === FAULT.noNode && step?.kind === 'create') {
-      const made = await this.#makeFolder(connection, step.path.replace(/\/[^/]*$/, ''), budget)
-      if (made !== null) return { kind: doubtful ? 'unknown' : 'forbidden', reason: made }
+      const refusal = await this.#createWithParents(connection, step.path.replace(/\/[^/]*$/, ''), budget)
+      if (refusal !== null) return { kind: doubtful ? 'unknown' : 'forbidden', reason: refusal }
     }
     // A znode has changed since it was read.
     return { kind: 'again', doubtful: false }
   }
 
   /** Creates a znode and its missing parents. @returns the reason if ZooKeeper forbids that, and otherwise `null` */
-  async #makeFolder(connection: Connection, path: string, budget: Budget): Promise<string | null> {
+  async #createWithParents(connection: Connection, path: string, budget: Budget): Promise<string | null> {
     const { session, acl } = this.#deps
     const step: Step = { kind: 'create', path, text: '', ephemeral: false, acl }
     const asked = await session.ask(connection, REQUEST.multi, multi([step]), readMulti, budget)
@@ -216,7 +221,9 @@ export class Writer {
     if (FORBIDDEN.includes(fault)) return `ZooKeeper does not let us make ${path}: ${faultText(fault)}`
     const parent = path.replace(/\/[^/]*$/, '')
     if (fault !== FAULT.noNode || parent === '') return null
-    return (await this.#makeFolder(connection, parent, budget)) ?? this.#makeFolder(connection, path, budget)
+    return (
+      (await this.#createWithParents(connection, parent, budget)) ?? this.#createWithParents(connection, path, budget)
+    )
   }
 
   async #leaseOf(key: string, text: string, budget: Budget): Promise<Lease | null> {
@@ -261,13 +268,13 @@ interface Sending {
 }
 
 /** The write has to be built again. `doubtful`: this attempt may have been carried out, or may still be. */
-interface Again {
+interface Retry {
   readonly kind: 'again'
   readonly doubtful: boolean
   /** `undefined`: the attempt was refused because a znode had changed. */
   readonly reason?: string
 }
 
-function again(reason: string, doubtful: boolean): Again {
+function again(reason: string, doubtful: boolean): Retry {
   return { kind: 'again', reason, doubtful }
 }

@@ -1,3 +1,5 @@
+// Opens the operator's SQL connections to a cluster's leader, as the superuser. The server's certificate is verified if the operator has issued it.
+
 import type { Client, ClientConfig } from 'pg'
 import { sessionOptions } from '../../cluster/connections/session-settings.ts'
 import type { JsonObject } from '../../cluster/text/json.ts'
@@ -44,9 +46,9 @@ export async function withLeader<T>(
   const { namespace, name, spec } = manifest
   const user = settings.super_username
   const login = { host: leader.ip, user, password: passwords.get(user) ?? '' }
-  const isOverruled = spec.pod.tls !== null || 'ssl' in spec.parameters || 'ssl_cert_file' in spec.parameters
-  const isKnown = leader.hasOwnCertificate && !isOverruled
-  const files = isKnown ? await readData({ api, namespace, budget }, 'Secret', certificateSecret(name)) : null
+  const hasUserCertificate = spec.pod.tls !== null || 'ssl' in spec.parameters || 'ssl_cert_file' in spec.parameters
+  const canVerify = leader.hasOwnCertificate && !hasUserCertificate
+  const files = canVerify ? await readData({ api, namespace, budget }, 'Secret', certificateSecret(name)) : null
   const expected = files && { ca: files['ca.crt'] ?? '', servername: name }
   return withBudget(clock, WORK_MS, budget.signal, ({ signal }) => work({ login, expected, signal }))
 }

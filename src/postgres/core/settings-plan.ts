@@ -66,7 +66,7 @@ type Choice = Pick<Verdict, 'name' | 'value' | 'leftOut' | 'warning'>
 
 /** One verdict for each wanted setting, in their order, and then one for each setting that the agent has set but no longer wants. */
 export function planSettings(facts: SettingsFacts): readonly Verdict[] {
-  const choices = new Map(facts.wanted.map((wish) => [wish.name.toLowerCase(), choose(wish, facts)]))
+  const choices = new Map(facts.wanted.map((setting) => [setting.name.toLowerCase(), chooseValue(setting, facts)]))
   const loaded = [...(facts.live ?? [])].filter(([, { source }]) => source === 'agent')
   for (const [key, { name }] of [...facts.written, ...loaded])
     if (!choices.has(key)) choices.set(key, { name, value: null, leftOut: null, warning: null })
@@ -100,7 +100,7 @@ const COMPLAINTS: Readonly<Record<Exclude<LeftOut, 'invalid value'>, string>> = 
   'refused value': 'PostgreSQL refuses this value',
 }
 
-function choose({ name, value }: Setting, facts: SettingsFacts): Choice {
+function chooseValue({ name, value }: Setting, facts: SettingsFacts): Choice {
   const byTable = checkByTable(name, value, facts.version)
   const warningOf = (complaint: string | null): string | null => complaint && `${name} = '${value}' ${complaint}`
   if (byTable?.value === null)

@@ -8,7 +8,10 @@ import { readServerLog } from '../server-log/log-files.ts'
 
 /** The longest error text. A problem has at most 300 characters, including the words that introduce the error. */
 const ERROR_MAX = 210
-/** The least time between two reads of the log, by whether an error is known, and between two trials, each of which writes to the repository. */
+/**
+ * The least time between two reads of the log, if the error is known (`found`) or not (`missing`), and between two trial runs, each of which writes
+ * to the repository.
+ */
 const PAUSE_MS = { found: 60_000, missing: 5000, trial: 60_000 }
 
 const FAILURE = /\bLOG: {2}(?:\w{5}: )?archive command failed/
@@ -30,10 +33,10 @@ export function archiveErrorIn(log: string): string | null {
 
 /** The error is published in the DCS, and may quote credentials, a signed URL or a line of a configuration file. */
 function withoutSecrets(error: string): string | null {
-  const open = error
+  const masked = error
     .replace(/((?:pass|secret|token|signature|credential|authorization|key|at line \d)[\w-]*\s*[=:]).*/i, '$1***')
     .replace(/:\/\/[^/@\s]*@/g, '://***@')
-  return inOneLine(shortened(open.trim()), ERROR_MAX) || null
+  return inOneLine(shortened(masked.trim()), ERROR_MAX) || null
 }
 
 /** Shortens a long error by dropping pgBackRest's closing hints, and then its middle. The end is kept, because the cause comes after long paths. */
@@ -70,8 +73,8 @@ export class ArchiveError {
     this.#isReading = true
     this.#readAt = now
     void this.#find(file, dataDir, now).then((error) => {
-      const isNews = error !== null && (known === null || withoutNumbers(error) !== withoutNumbers(known))
-      this.#last = { file, error: isNews ? error : known }
+      const hasChanged = error !== null && (known === null || withoutNumbers(error) !== withoutNumbers(known))
+      this.#last = { file, error: hasChanged ? error : known }
       this.#isReading = false
     })
     return known

@@ -22,7 +22,7 @@ export type Request =
   | { readonly do: 'join'; readonly id: NodeId; readonly asker: MembershipReport | null; readonly hops: number }
   | { readonly do: 'add' | 'remove' | 'transfer'; readonly address: string; readonly hops: number }
 
-/** What one member answers for itself, with or without a majority. */
+/** Requests that a member answers by itself, without the Raft log, and so even if the group has no majority. */
 export type HostRequest =
   | SuccessionRequest
   | ({ readonly do: 'certificates' } & Partial<CertificateChange>)

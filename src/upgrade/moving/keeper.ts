@@ -58,11 +58,11 @@ type Cause = 'cycle' | 'tool'
  * The cycle does not check the upgrade record for this long after a request of `matriarchctl`, because the next such request would queue behind
  * the check while clients wait.
  */
-const TOOL_AT_WORK_MS = 500
+const CTL_QUIET_MS = 500
 /** An unfinished cutover or rollback is called off after this time, because `matriarchctl` or its host must have died. */
 const ABANDONED_MS = 10_000
 /** How open transactions are treated if the upgrade record does not say. */
-const PATIENCE: Patience = { waitMs: 1000, endsThem: false }
+const DEFAULT_TRANSACTION_POLICY: Patience = { waitMs: 1000, endsThem: false }
 const CHECK_LIMIT_MS = 5000
 /**
  * The slots of a cluster that is closed to clients are advanced this often, because a slot without a reader retains all WAL. That WAL is decoded
@@ -71,9 +71,10 @@ const CHECK_LIMIT_MS = 5000
 const SKIP_EVERY_MS = 60_000
 
 /**
- * Keeps one of the two clusters (sides) of a logical upgrade in the state that the upgrade record demands: open or closed to clients, and
- * subscribing or not. Each member has a keeper, but only the leader's changes the server. It checks in each cycle, so whatever dies in the middle
- * of a cutover or rollback (a move), one side is soon open again, and never both.
+ * In a logical upgrade, one of two clusters (sides) is open to clients, and the other is closed and subscribes to it. The upgrade record in the DCS
+ * says which, and `step` in it numbers the changes. A cutover or rollback (a move) exchanges the two roles.
+ * This class keeps its own cluster in the state that the record demands. Each member has a keeper, but only the leader's changes the server. It
+ * checks in each cycle, so whatever process dies in the middle of a move, one side is soon open again, and never both.
  */
 export class UpgradeKeeper {
   readonly #parts: KeeperParts
@@ -82,7 +83,7 @@ export class UpgradeKeeper {
   #pendingChecks = 0
   readonly #followers = new FollowerWatch()
   #problem: string | null = null
-  #toolAskedAt: Instant | null = null
+  #ctlAskedAt: Instant | null = null
   /** The cutover or rollback that is under way, and when this leader first saw it. */
   #moving: { readonly step: number; readonly since: Instant } | null = null
   /** The step for which the routers were asked to hold the clients, and how many transactions were still open then. */
@@ -112,28 +113,27 @@ export class UpgradeKeeper {
   notice(): void {
     const { section } = this.#parts.facts()
     if (section === undefined || section === null) {
-      if (this.#routed) this.#route(null)
+      if (this.#routed) this.#publishRouting(null)
       return
     }
-    const isToolAtWork =
-      this.#toolAskedAt !== null && elapsedMs(this.#toolAskedAt, this.#parts.clock.now()) < TOOL_AT_WORK_MS
-    if (this.#pendingChecks === 0 && !isToolAtWork) void this.#queueCheck('cycle', new AbortController().signal)
+    const isCtlActive = this.#ctlAskedAt !== null && elapsedMs(this.#ctlAskedAt, this.#parts.clock.now()) < CTL_QUIET_MS
+    if (this.#pendingChecks === 0 && !isCtlActive) void this.#queueCheck('cycle', new AbortController().signal)
   }
 
   /** Applies the present upgrade record to this cluster, and resolves when that is done. */
   follow(signal: AbortSignal): Promise<RequestAnswer> {
-    this.#toolAskedAt = this.#parts.clock.now()
+    this.#ctlAskedAt = this.#parts.clock.now()
     return this.#queueCheck('tool', signal)
   }
 
   async #queueCheck(cause: Cause, signal: AbortSignal): Promise<RequestAnswer> {
     this.#pendingChecks += 1
-    const turn = this.#checkQueue.then(() =>
+    const check = this.#checkQueue.then(() =>
       withBudget(this.#parts.clock, CHECK_LIMIT_MS, signal, (budget) => this.#check(cause, budget)),
     )
-    this.#checkQueue = turn.catch(() => undefined)
+    this.#checkQueue = check.catch(() => undefined)
     try {
-      return this.#logIfChanged(await turn)
+      return this.#logIfChanged(await check)
     } catch (error) {
       return this.#logIfChanged({ ok: false, text: errorText(error) })
     } finally {
@@ -218,7 +218,7 @@ export class UpgradeKeeper {
     if (!pointer && !parseUpgradeRecord(section)) return { ok: false, text: 'the section upgrade cannot be read' }
     if (pointer && pointer.finishedAt !== null) {
       // Routers that still use the name of the old cluster find this cluster under that name.
-      this.#route({ scope: pointer.of, step: pointer.finishedAt, isOpen: true, members: {} })
+      this.#publishRouting({ scope: pointer.of, step: pointer.finishedAt, isOpen: true, members: {} })
       return { ok: true, text: 'the upgrade is finished' }
     }
     const side: Side = pointer ? 'new' : 'old'
@@ -237,35 +237,37 @@ export class UpgradeKeeper {
     })
     if (!leads) {
       this.#hosts = []
-      const other = await this.#otherSide(side, record, view, budget)
-      this.#route(routed(other ? addressesOf(other) : (this.#routed?.members ?? {})))
+      const other = await this.#loadOtherCluster(side, record, view, budget)
+      this.#publishRouting(routed(other ? addressesOf(other) : (this.#routed?.members ?? {})))
       return { ok: true, text: 'this member does not lead' }
     }
-    if (await this.#callOff(home, read.value, budget)) return this.#check(cause, budget)
+    if (await this.#cancelAbandonedMove(home, read.value, budget)) return this.#check(cause, budget)
     // During a cutover or rollback, a check that the cycle has triggered does not close this cluster to clients, because `matriarchctl` decides
     // when they begin to wait. Such a check continues below only if the cluster is not known to be open.
     if (record.isMoving && cause === 'cycle' && this.#routed?.isOpen) return { ok: true, text: 'a move has begun' }
     const problem = await this.#applyToServer(record, side, budget.signal)
     if (problem !== null) return { ok: false, text: problem }
-    this.#route(routed(this.#routed?.members ?? {}))
+    this.#publishRouting(routed(this.#routed?.members ?? {}))
     if (!record.isMoving) {
       this.#parts.routers.release()
       // This is not awaited, so that clients do not wait for it.
-      void this.#otherSide(side, record, view, budget).then((other) => other && this.#learnMembers(record, other))
+      void this.#loadOtherCluster(side, record, view, budget).then(
+        (other) => other && this.#applyOtherMembers(record, other),
+      )
     }
-    if (cause === 'cycle') await this.#watchFollowers(record, isOpenHere)
+    if (cause === 'cycle') await this.#checkSubscribers(record, isOpenHere)
     return { ok: true, text: `step ${record.step}: this cluster is ${isOpenHere ? 'open' : 'closed'}` }
   }
 
   /** The upgrade was aborted, or the old cluster was removed. This cluster stays open or closed to clients, as its server last was. */
   async #withoutRecord(scope: string): Promise<RequestAnswer> {
     const found = this.#routed ? null : await this.#parts.server.state()
-    if (found) this.#route({ scope, step: found.step, isOpen: found.isOpen, members: {} })
+    if (found) this.#publishRouting({ scope, step: found.step, isOpen: found.isOpen, members: {} })
     return { ok: false, text: `${scope} has no record of the upgrade` }
   }
 
   /** @returns `null` if the other cluster cannot be read now */
-  async #otherSide(
+  async #loadOtherCluster(
     side: Side,
     { peer }: UpgradeRecord,
     home: ClusterView,
@@ -284,9 +286,9 @@ export class UpgradeKeeper {
    * Passes on the addresses of the other cluster's members. Routers listen to the members of both clusters, and subscriptions search for the
    * primary among those of the other cluster.
    */
-  async #learnMembers(record: UpgradeRecord, other: ClusterView): Promise<void> {
+  async #applyOtherMembers(record: UpgradeRecord, other: ClusterView): Promise<void> {
     // A later check may have finished in the meantime, so only the addresses are changed.
-    this.#route(this.#routed && { ...this.#routed, members: addressesOf(other) })
+    this.#publishRouting(this.#routed && { ...this.#routed, members: addressesOf(other) })
     const servers = serversOf(other)
     const hosts = servers.map(({ host, port }) => `${host}:${port}`)
     // Each change of the subscriptions' hosts interrupts replication, so they are changed only for a new member, not for one that has left.
@@ -310,7 +312,7 @@ export class UpgradeKeeper {
     if (!this.#isSubscribed) this.#hosts = []
     // The routers hold the clients first, so that the clients see no error when their server sessions end.
     if (found.isOpen && record.isMoving) {
-      const problem = await this.#hold(record, signal)
+      const problem = await this.#holdClients(record, signal)
       if (problem !== null) return problem
     }
     if (found.step !== wanted.step || found.isOpen !== wanted.isOpen) await server.set(wanted)
@@ -342,7 +344,10 @@ export class UpgradeKeeper {
    * Asks the routers to hold the clients, once in each cutover or rollback.
    * @returns the reason why this cluster stays open to clients, or `null` if it may close
    */
-  async #hold({ step, patience = PATIENCE }: UpgradeRecord, signal: AbortSignal): Promise<string | null> {
+  async #holdClients(
+    { step, patience = DEFAULT_TRANSACTION_POLICY }: UpgradeRecord,
+    signal: AbortSignal,
+  ): Promise<string | null> {
     if (this.#held?.step !== step) {
       const { open } = await this.#parts.routers.hold('upgrade', patience.waitMs, signal)
       this.#held = { step, open }
@@ -355,7 +360,7 @@ export class UpgradeKeeper {
    * Calls off a cutover or rollback that was abandoned.
    * @returns whether the upgrade record has changed
    */
-  async #callOff(home: Tree, stored: StoredRecord, budget: Budget): Promise<boolean> {
+  async #cancelAbandonedMove(home: Tree, stored: StoredRecord, budget: Budget): Promise<boolean> {
     const { clock, log } = this.#parts
     const { record } = stored
     if (!record.isMoving) {
@@ -370,13 +375,13 @@ export class UpgradeKeeper {
     return true
   }
 
-  async #watchFollowers(record: UpgradeRecord, isOpenHere: boolean): Promise<void> {
+  async #checkSubscribers(record: UpgradeRecord, isOpenHere: boolean): Promise<void> {
     const { server, clock } = this.#parts
     const followers = isOpenHere && !record.isFinished ? await server.followers(record) : []
     this.#problem = this.#followers.see(followers, this.#isSubscribed, clock.now())
   }
 
-  #route(routed: Routed | null): void {
+  #publishRouting(routed: Routed | null): void {
     if (JSON.stringify(routed) === JSON.stringify(this.#routed)) return
     this.#routed = routed
     this.#parts.onChange()
