@@ -1,7 +1,7 @@
 // Mistakes in the inventory stop the playbooks before they connect to a host. Here `ssh` is a program that only fails.
 import assert from 'node:assert/strict'
 import { spawnSync } from 'node:child_process'
-import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join, resolve } from 'node:path'
 import { describe, test } from 'node:test'
@@ -11,15 +11,16 @@ const { MATRIARCH_ANSIBLE: newest, MATRIARCH_OLDEST_ANSIBLE: oldest } = process.
 const INVENTORY = stepOf('docs/quick-start.md', '## Three commands', 'yaml').join('')
 const PASSED = /UNREACHABLE/
 
+const lenient = (inventory: string): string => inventory.replace(/.*matriarch_strict_inventory.*\n/, '')
+
 const adding = (...lines: string[]): string =>
   INVENTORY.replace('  vars:\n', `  vars:\n${lines.map((line) => `    ${line}\n`).join('')}`)
 
-function play(venv: string, inventory: string, { playbook = 'cluster', exists = false } = {}): string {
+function play(venv: string, inventory: string, { playbook = 'cluster' } = {}): string {
   const home = mkdtempSync(join(tmpdir(), 'matriarch-inventory-'))
   try {
     writeFileSync(join(home, 'inventory.yml'), inventory)
     writeFileSync(join(home, 'ssh'), '#!/bin/sh\nexit 255\n', { mode: 0o755 })
-    if (exists) mkdirSync(join(home, 'orders'))
     const env = { HOME: home, LANG: 'C.UTF-8', PATH: '/usr/bin:/bin', ANSIBLE_SSH_EXECUTABLE: join(home, 'ssh') }
     const script = `${venv}/bin/python3 ${venv}/bin/ansible-playbook -i inventory.yml "$0" < /dev/null 2>&1 | cat`
     const words = ['-o', 'pipefail', '-c', script, resolve(`ansible/${playbook}.yml`)]
@@ -37,6 +38,12 @@ function assertRefused(output: string, ...reasons: readonly string[]): void {
   assert.doesNotMatch(output, PASSED)
 }
 
+function assertWarned(output: string, ...reasons: readonly string[]): void {
+  const warnings = output.replace(/\s+/g, ' ')
+  for (const reason of reasons) assert.equal(warnings.split(`[WARNING]: ${reason}`).length, 2, `${reason}\n${output}`)
+  assert.match(output, PASSED)
+}
+
 for (const [version, venv = ''] of Object.entries({ '2.14': oldest, '2.19': newest }))
   describe(`ansible-core ${version}`, { skip: !venv && './check --only ansible installs it' }, () => {
     test('misspelt variables and groups are named once, with the nearest known name', () => {
@@ -45,7 +52,7 @@ for (const [version, venv = ''] of Object.entries({ '2.14': oldest, '2.19': newe
         .replace('_routers', '_router')
         .replace('_cluster', '_clustr')
       assertRefused(
-        play(venv, inventory, { exists: true }),
+        play(venv, inventory),
         'The variable matriarch_backup is unknown. Did you mean matriarch_backups?',
         'The variable matriarch_aplication is unknown. Did you mean matriarch_application?',
         'The group matriarch_router is unknown. Did you mean matriarch_routers?',
@@ -78,11 +85,32 @@ for (const [version, venv = ''] of Object.entries({ '2.14': oldest, '2.19': newe
     test('an inventory that Ansible cannot read fails the run', () =>
       assertRefused(play(venv, INVENTORY.replace('    db2', '\tdb2')), 'no host in the group matriarch_servers'))
 
-    test('any unknown variable stops a new cluster, but only a misspelt one stops an inventory that is in use', () => {
-      const inventory = adding('matriarch_owner: sales')
-      assertRefused(play(venv, inventory), 'The variable matriarch_owner is unknown')
-      assert.match(play(venv, inventory, { exists: true }), PASSED)
+    test('an unknown name stops the inventory of the quick start, and only warns without matriarch_strict_inventory', () => {
+      const inventory = adding('matriarch_owner: sales').replace('_backups', '_backup').replace('_routers', '_router')
+      const reasons = ['variable matriarch_owner', 'variable matriarch_backup', 'group matriarch_router'].map(
+        (name) => `The ${name} is unknown`,
+      )
+      assertRefused(play(venv, inventory), ...reasons)
+      assertWarned(play(venv, lenient(inventory)), ...reasons)
     })
+
+    test('values that 5.5 accepted only warn without matriarch_strict_inventory', () => {
+      const inventory = adding('matriarch_ca:', 'matriarch_wait_minutes: 2.5', 'matriarch_repository_key: gone.asc')
+        .replace('[--fast-failover]', '--fast-failover')
+        .replace('quorum', 'sync')
+        .replace('cluster: orders', 'cluster: "{{ ansible_facts.domain }}"')
+      assertWarned(
+        play(venv, lenient(inventory)),
+        'matriarch_ca is empty',
+        "matriarch_wait_minutes is '2.5'",
+        "matriarch_repository_key is 'gone.asc'",
+        "matriarch_init_options is '--fast-failover'",
+        "matriarch_replication is 'sync'",
+      )
+    })
+
+    test('a wrong value of matriarch_strict_inventory does not turn it off', () =>
+      assertRefused(play(venv, INVENTORY.replace('inventory: true', 'inventory: ture')), 'Expected is true or false'))
 
     test('a variable that the inventory itself uses, and a group of listed hosts, are accepted', () => {
       const inventory = adding('matriarch_release: 5.5.0', 'matriarch_package: "m_{{ matriarch_release }}.deb"')

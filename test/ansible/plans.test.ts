@@ -29,16 +29,41 @@ describe('the inventory beside the cluster', { skip }, () => {
   })
   const dead = server(2, { answers: false })
   const plan = (hosts: unknown[], others: unknown[], remove: string[] = [], more = {}) => {
-    const cluster = { leader: 'db1', admitted: [], servers: [server(1), server(3), ...others], ...more }
+    const cluster = { leader: 'db1', admitted: [], witnesses: [], servers: [server(1), server(3), ...others], ...more }
     return call('matriarch_membership', 'membership', [host(1), host(3), ...hosts], cluster, remove)
   }
   const commands = ({ refusals, remove, join }: Record<string, string[][]>) => [refusals, remove, join]
 
-  test('a member that the inventory lacks is refused until it is named, and also then while it runs', () => {
+  test('a removal is refused if another member is unlisted, the named one runs, or nobody leads', () => {
     assert.match(plan([host(4, 'new')], [dead], ['db9']).refusals[0], /db2 at 192.0.2.12, which the inventory lacks/)
     assert.match(plan([], [server(2)], ['db2']).refusals[0], /Its agent runs/)
-    assert.match(plan([host(2, 'new')], [dead]).refusals[0], /that host is empty.*sets it up again/)
     assert.match(plan([], [dead], ['db2'], { leader: null }).refusals[0], /no leader/)
+  })
+
+  test('an unlisted member only causes a warning, and stays in the cluster and its lists', () => {
+    const untouched = { refusals: [], remove: [], leaving: [], addresses: [] }
+    for (const [hosts, others, join] of [
+      [[], [dead], []],
+      [[], [server(2)], []],
+      [[host(4, 'new')], [server(2)], [['add', `db4=${at(4)}`]]],
+      [[host(5), host(4, 'new')], [dead, server(5)], [['add', `db4=${at(4)}`]]],
+    ] as const) {
+      const { warnings, ...rest } = plan([...hosts], [...others])
+      assert.match(warnings.join(), /db2 at 192.0.2.12, which the inventory lacks/)
+      assert.deepEqual(rest, { ...untouched, join })
+    }
+  })
+
+  test('no server is added while an unlisted, lost member would raise the quorum', () => {
+    assert.match(plan([host(4, 'new')], [dead]).refusals[0], /matriarch_remove=192.0.2.12/)
+    const five = plan([host(5), host(4, 'new')], [dead, server(5)], [], { witnesses: [at(9)] })
+    assert.match(five.refusals[0], /matriarch_remove=192.0.2.12/)
+  })
+
+  test('an unlisted member is refused in an update, and where admit-site would shut it out', () => {
+    const cluster = { leader: 'db1', admitted: [], witnesses: [], servers: [server(1), server(2)] }
+    const { refusals } = call('matriarch_membership', 'membership', [host(1)], cluster, [], true)
+    assert.match(refusals[0], /db2 at 192.0.2.12, which the inventory lacks/)
   })
 
   test('a named host is replaced by a new one, preferably the one at its address, or else removed', () => {
@@ -53,6 +78,9 @@ describe('the inventory beside the cluster', { skip }, () => {
     ])
   })
 
+  test('a server that has lost its disk is refused until it is named', () =>
+    assert.match(plan([host(2, 'new')], [dead]).refusals[0], /that host is empty.*sets it up again/))
+
   test('an interrupted replacement goes on, and the variable does nothing after a finished one', () => {
     const awaited = server(4, { name: null, answers: false, is_awaited: true })
     const [add, replace] = [[['add', `db4=${at(4)}`]], [['replace', at(2), `db4=${at(4)}`]]]
@@ -62,9 +90,12 @@ describe('the inventory beside the cluster', { skip }, () => {
     assert.deepEqual(commands(plan([host(2)], [server(2)], ['db2'], { admitted: [at(2)] })), [[], [], []])
   })
 
-  test('no server is added while no member can be asked', () => {
-    const { refusals } = call('matriarch_membership', 'membership', [host(1), host(4, 'new')], null, [])
-    assert.match(refusals[0], /No member can tell/)
+  test('while no member can be asked, an addition causes a warning and a removal is refused', () => {
+    const blind = (remove: string[]) =>
+      call('matriarch_membership', 'membership', [host(1), host(4, 'new')], null, remove)
+    assert.match(blind([]).warnings[0], /No member can tell/)
+    assert.deepEqual(commands(blind([])), [[], [], [['add', `db4=${at(4)}`]]])
+    assert.match(blind(['db2']).refusals[0], /No member can tell/)
   })
 })
 
@@ -149,6 +180,42 @@ describe('the turn of a server', { skip }, () => {
       assert.match(turn('check 0 - db2', {}, settings), /^1 A major upgrade is under way/)
     const ended = ['upgrade_in_place:\n  phase: called off\n', 'upgrade:\n  finished: true\n  of: old\n']
     for (const settings of ended) assert.equal(turn('check 0 - db2', {}, settings), '0 db1')
+  })
+})
+
+describe('the versions that apt offers', { skip }, () => {
+  function check(request: object): { status: number | null; said: string } {
+    const folder = mkdtempSync(join(tmpdir(), 'matriarch-versions-'))
+    writeFileSync(join(folder, 'apt-get'), '#!/bin/sh\n', { mode: 0o755 })
+    const policy =
+      'case $* in *pgbouncer) echo "  Candidate: 1.16.1" ;; *postgresql) echo "  Candidate: 14+238" ;; esac'
+    writeFileSync(join(folder, 'apt-cache'), `#!/bin/sh\n${policy}\n`, { mode: 0o755 })
+    const whole = {
+      postgresql: '',
+      major: '',
+      pgbackrest: false,
+      pgbouncer: false,
+      pgdg: '',
+      strict: false,
+      ...request,
+    }
+    const args = [`${ROLE}/files/check-versions.py`, folder, JSON.stringify(whole)]
+    const env = { PATH: `${folder}:/usr/bin` }
+    const { status, stdout, stderr } = spawnSync(`${venv}/bin/python3`, args, { env, encoding: 'utf8' })
+    rmSync(folder, { recursive: true })
+    return { status, said: stdout + stderr }
+  }
+
+  test('an old or missing package causes a warning, and stops only a strict inventory', () => {
+    const { warnings } = JSON.parse(check({ pgbackrest: true, pgbouncer: true }).said)
+    assert.match(warnings.join('\n'), /^apt has no package pgbackrest.*\n.*pgbouncer 1.16.1, but the router needs 1.18/)
+    const { status, said } = check({ pgbouncer: true, strict: true })
+    assert.match(`${status} ${said}`, /^1 Nothing was changed: .*pgbouncer 1.16.1/)
+  })
+
+  test("a new server that would lack the cluster's PostgreSQL is always refused", () => {
+    const { status, said } = check({ postgresql: 'postgresql', major: '99' })
+    assert.match(`${status} ${said}`, /^1 Nothing was changed: postgresql is PostgreSQL 14, but the cluster runs 99/)
   })
 })
 

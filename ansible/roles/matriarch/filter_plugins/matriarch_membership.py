@@ -27,8 +27,12 @@ def listing(server: Mapping, hosts: Sequence[Mapping]) -> Mapping | None:
     return None
 
 
+def is_among(server: Mapping, hosts: Sequence[Mapping]) -> bool:
+    return any(canonical(host["address"]) == canonical(server["address"]) for host in hosts)
+
+
 def why_stays(server: Mapping, is_named: bool, new: Sequence[Mapping]) -> str | None:
-    is_rebuilt = any(canonical(host["address"]) == canonical(server["address"]) for host in new)
+    is_rebuilt = is_among(server, new)
     found = f"The cluster has {label(server)}, " + ("but that host is empty." if is_rebuilt else "which the inventory lacks.")
     if server["answers"]:
         return (f"{found} Its agent runs, so list it in matriarch_servers. To retire it, switch over if it leads, run "
@@ -39,19 +43,28 @@ def why_stays(server: Mapping, is_named: bool, new: Sequence[Mapping]) -> str | 
     return f"{found} If it is lost for good, run cluster.yml with -e matriarch_remove={server['address']}, which {outcome}."
 
 
-def membership(hosts: Sequence[Mapping], cluster: Mapping | None, remove: Sequence[str]) -> dict:
+def weakens(cluster: Mapping, lacking: Sequence[Mapping], new: Sequence[Mapping]) -> bool:
+    """Whether the lost servers would raise the quorum once the new ones are added. Three servers and a lost one survive no further loss."""
+    voters = len(cluster["servers"]) + len(cluster["witnesses"]) + sum(not is_among(host, cluster["servers"]) for host in new)
+    lost = sum(not server["answers"] for server in lacking)
+    return bool(new) and voters // 2 > (voters - lost) // 2
+
+
+def membership(hosts: Sequence[Mapping], cluster: Mapping | None, remove: Sequence[str], needs_all: bool = False) -> dict:
     """
-    Returns the `refusals`, the arguments of the `member` commands that `remove` and that `join` servers, the hosts that are `leaving`, and the
-    `addresses` of the servers afterwards. `cluster` is the output of describe-cluster.py, or None if no member could be asked.
+    Returns the `refusals` and `warnings`, the arguments of the `member` commands that `remove` and that `join` servers, the hosts that are
+    `leaving`, and the `addresses` of the servers afterwards. `cluster` is the output of describe-cluster.py, or None if no member could be asked.
+    After a warning the plan only adds servers: a member that the inventory lacks stays in the cluster and in all lists. With `needs_all` it is refused.
     """
     new = [host for host in hosts if host["state"] == "new"]
-    plan = {"refusals": [], "remove": [], "join": [], "leaving": [], "addresses": []}
+    plan = {"refusals": [], "warnings": [], "remove": [], "join": [], "leaving": [], "addresses": []}
+    additions = [["add", host["argument"]] for host in new]
     if cluster is None:
         if any(host["state"] == "member" for host in hosts) and (new or remove):
-            plan["refusals"].append("No member can tell which hosts the cluster has. Run matriarchctl status on a server.")
-        elif len(new) < len(hosts):
-            # The first run was interrupted, and its agents have yet to form the cluster.
-            plan["join"] = [["add", host["argument"]] for host in new]
+            plan["refusals" if remove else "warnings"].append("No member can tell which hosts the cluster has. Run matriarchctl status on a server.")
+        if len(new) < len(hosts):
+            # The first run may have been interrupted before its agents formed the cluster.
+            plan["join"] = additions
         return plan
 
     named = [canonical(one) for one in remove]
@@ -62,9 +75,13 @@ def membership(hosts: Sequence[Mapping], cluster: Mapping | None, remove: Sequen
                 for one in cluster["admitted"] if canonical(one) in named and canonical(one) not in known]
     lacking = [server for server in servers if listing(server, hosts) is None]
     reasons = [why_stays(one, one["name"] in named or canonical(one["address"]) in named, new) for one in lacking]
-    plan["refusals"] = [reason for reason in reasons if reason]
-    if (new or lacking) and not plan["refusals"] and cluster["leader"] is None:
-        plan["refusals"].append("The cluster has no leader, so its hosts cannot change. Run matriarchctl status on a server.")
+    reasons = [reason for reason in reasons if reason]
+    if (new or lacking) and not reasons and cluster["leader"] is None:
+        reasons.append("The cluster has no leader, which a change of its hosts needs. Run matriarchctl status on a server.")
+    if reasons:
+        # `member add` refuses the address of a server that has lost its disk.
+        stops = bool(remove) or any(needs_all or is_among(one, new) for one in lacking) or weakens(cluster, lacking, new)
+        return {**plan, "refusals": reasons} if stops else {**plan, "warnings": reasons, "join": additions}
 
     left, joining = list(lacking), list(new)
     for is_pair in (
@@ -80,7 +97,7 @@ def membership(hosts: Sequence[Mapping], cluster: Mapping | None, remove: Sequen
                 joining.remove(host)
     plan["join"] += [["add", host["argument"]] for host in joining]
     plan["remove"] = [server["address"] for server in left]
-    plan["leaving"] = [label(one) for one in lacking if canonical(one["address"]) not in [canonical(host["address"]) for host in new]]
+    plan["leaving"] = [label(one) for one in lacking if not is_among(one, new)]
     own = {listing(server, hosts)["name"]: server["address"] for server in servers if server not in lacking}
     plan["addresses"] = [own.get(host["name"], canonical(host["address"])) for host in hosts]
     return plan

@@ -1,4 +1,7 @@
-"""Finds the mistakes in the inventory, without a connection to a host. Returns one mapping with the lists `errors` and `warnings`."""
+"""
+Finds the mistakes in the inventory, without a connection to a host. Returns one mapping with the lists `errors` and `warnings`.
+An inventory that worked with an earlier release must keep working, so what that release accepted is only a warning.
+"""
 from __future__ import annotations
 
 import difflib
@@ -12,6 +15,7 @@ from ansible.plugins.lookup import LookupBase
 PREFIX = "matriarch_"
 GROUPS = ("servers", "routers", "first_cluster")
 TEXT, LIST, MAPPING, NUMBER, TEXTS = "text", "a list, as in [a, b]", "a mapping, as in {a: b}", "a whole number", "text or a list"
+SWITCH = "true or false"
 VARIABLES = {
     **dict.fromkeys(
         ("cluster", "replication", "standby_of", "package", "repository", "repository_key", "address", "ca", "application", "files", "update",
@@ -23,7 +27,11 @@ VARIABLES = {
     "wait_minutes": NUMBER,
     "remove": TEXTS,
     "ignore": TEXTS,
+    "strict_inventory": SWITCH,
 }
+# Up to 5.5 these had no check of their type, and a run that did not use a wrong value succeeded.
+TOLERATED = ("cluster", "replication", "standby_of", "package", "repository", "repository_key", "address", "ca", "application", "files", "backups",
+             "postgresql_package", "init_options", "wait_minutes")
 SECRETS = ("backups_passphrase", "s3_key", "s3_secret")
 CHOICES = {"replication": ("quorum", "synchronous", "asynchronous"), "update": ("both", "postgresql", "matriarch", "system", "reboot")}
 FILES = ("repository_key", "pgdg_key", "s3_ca_file")
@@ -39,39 +47,47 @@ def has_type(value: object, kind: str) -> bool:
         return is_list and all(has_type(item, TEXT) for item in value)
     if kind == MAPPING:
         return isinstance(value, Mapping) and not any(isinstance(item, (Mapping, list)) for item in value.values())
+    if kind == SWITCH:
+        return str(value).lower() in ("true", "false", "yes", "no")
     if kind == NUMBER:
         return re.fullmatch("[0-9]*", str(value)) is not None
     return not (is_list or value is None or isinstance(value, (Mapping, bool)))
 
 
-def wrong_types(values: Mapping) -> Iterator[str]:
+def wrong_types(values: Mapping) -> Iterator[tuple[str, str]]:
+    """Yields the name of each such variable, and a sentence."""
     for name, value in values.items():
         if not has_type(value, VARIABLES[name]):
             shown = "has the wrong type" if name in SECRETS else "is empty" if value is None else f"is '{value}'"
-            yield f"{PREFIX}{name} {shown}. Expected is {VARIABLES[name]}."
+            yield name, f"{PREFIX}{name} {shown}. Expected is {VARIABLES[name]}."
 
 
-def wrong_values(values: Mapping, groups: Mapping, directory: str) -> Iterator[str]:
+def wrong_choices(values: Mapping, directory: str) -> Iterator[tuple[str, str]]:
+    """As `wrong_types`, for the variables that take one of a few words or name a file."""
+    for name, value in values.items():
+        if name in CHOICES and str(value) not in ("", *CHOICES[name]):
+            yield name, f"{PREFIX}{name} is '{value}'. Expected is one of {', '.join(CHOICES[name])}."
+        if name in FILES and value and not os.path.isfile(os.path.join(directory, str(value))):
+            yield name, f"{PREFIX}{name} is '{value}', but there is no such file. A relative path begins at {directory}."
+    if values.get("application") == "matriarch_pooler":
+        yield "application", "matriarch_application is 'matriarch_pooler'. Routers need that role to look up passwords, so choose another name."
+
+
+def wrong_values(values: Mapping, groups: Mapping) -> Iterator[str]:
     def given(name: str) -> str:
         return str(values.get(name, ""))
 
-    if not given("cluster"):
+    if "cluster" not in values:
         yield "matriarch_cluster is missing. Set it to the name of the cluster."
-    if not given("replication") and not given("standby_of"):
+    if "replication" not in values and not given("standby_of"):
         yield "matriarch_replication is missing. Set it to quorum, synchronous or asynchronous."
-    for name, choices in CHOICES.items():
-        if given(name) not in ("", *choices):
-            yield f"{PREFIX}{name} is '{given(name)}'. Expected is one of {', '.join(choices)}."
-    for name in FILES:
-        if given(name) and not os.path.isfile(os.path.join(directory, given(name))):
-            yield f"{PREFIX}{name} is '{given(name)}', but there is no such file. A relative path begins at {directory}."
     first = groups.get(PREFIX + "first_cluster", [])
     if given("standby_of") and (not first or first[0] in groups.get(PREFIX + "servers", [])):
         yield "matriarch_standby_of needs the group matriarch_first_cluster, with one running server of the first cluster."
-    if given("repository") and not given("repository_key"):
+    if given("repository") and "repository_key" not in values:
         yield "matriarch_repository needs matriarch_repository_key, the file with the public key of that repository."
     application = given("application")
-    if not re.fullmatch("([a-z_][a-z0-9_]{0,62})?", application) or application in ("postgres", "replicator", "rewind_user", "matriarch_pooler"):
+    if not re.fullmatch("([a-z_][a-z0-9_]{0,62})?", application) or application in ("postgres", "replicator", "rewind_user"):
         yield f"matriarch_application is '{application}'. Expected is a name of small letters, digits and _ that is no role of the cluster itself."
     backups = given("backups")
     is_s3 = backups.startswith("s3://")
@@ -90,8 +106,8 @@ def wrong_values(values: Mapping, groups: Mapping, directory: str) -> Iterator[s
             yield f"{PREFIX}{name} has several lines. Expected is one."
 
 
-def unknown_names(written: Mapping, groups: Mapping) -> Iterator[tuple[str, bool]]:
-    """Yields a sentence for each unknown name, and whether it is close to a known one. Names that the inventory itself uses are the user's own."""
+def unknown_names(written: Mapping, groups: Mapping) -> Iterator[str]:
+    """Yields a sentence for each unknown name. Names that the inventory itself uses are the user's own."""
     templates = " ".join(str(value) for value in written.values() if isinstance(value, (str, list, dict)))
     for full in sorted(name for name in written if name.startswith(PREFIX)):
         name = full[len(PREFIX):]
@@ -99,13 +115,13 @@ def unknown_names(written: Mapping, groups: Mapping) -> Iterator[tuple[str, bool
             continue
         close = nearest(name, VARIABLES)
         advice = f"Did you mean {PREFIX}{close}?" if close else "docs/ansible.md lists the known ones."
-        yield f"The variable {full} is unknown. {advice}", close is not None
+        yield f"The variable {full} is unknown. {advice}"
     placed = {host for name in GROUPS for host in groups.get(PREFIX + name, [])}
     for full in sorted(name for name in groups if name.startswith(PREFIX) and name[len(PREFIX):] not in GROUPS):
         close = nearest(full[len(PREFIX):], [name for name in GROUPS if not set(groups[full]) <= set(groups.get(PREFIX + name, []))])
         if close or not set(groups[full]) <= placed:
             advice = f"Did you mean {PREFIX}{close}?" if close else f"The known ones are {', '.join(PREFIX + name for name in GROUPS)}."
-            yield f"The group {full} is unknown. {advice}", close is not None
+            yield f"The group {full} is unknown. {advice}"
 
 
 class LookupModule(LookupBase):
@@ -117,17 +133,18 @@ class LookupModule(LookupBase):
                     found[name] = self._templar.template(variables[PREFIX + name])
                 except AnsibleError:
                     # The value depends on facts that are not gathered yet, as some defaults do.
-                    found[name] = {LIST: [], MAPPING: {}}.get(VARIABLES[name], "")
+                    found[name] = {LIST: [], MAPPING: {}, SWITCH: False}.get(VARIABLES[name], "")
         return found
 
     def run(self, terms: list, variables: Mapping = None, **kwargs: object) -> list:
         groups, directory = variables["groups"], variables.get("inventory_dir") or os.getcwd()
         values = self.values(variables)
-        errors = list(wrong_types(values)) or list(wrong_values(values, groups, directory))
-        unknown = list(unknown_names(variables["hostvars"].raw_get(variables["inventory_hostname"]), groups))
-        # An inventory that has built a cluster must keep working, so there only a misspelling stops the run.
-        is_in_use = not errors and os.path.isdir(os.path.join(directory, str(values["files"])))
-        return [{
-            "errors": [text for text, is_close in unknown if is_close or not is_in_use] + errors,
-            "warnings": [text for text, is_close in unknown if is_in_use and not is_close],
-        }]
+        mistyped = dict(wrong_types(values))
+        found = {**dict(wrong_choices(values, directory)), **mistyped}
+        errors = [text for name, text in found.items() if name not in TOLERATED]
+        warnings = list(unknown_names(variables["hostvars"].raw_get(variables["inventory_hostname"]), groups))
+        warnings += [text for name, text in found.items() if name in TOLERATED]
+        # The sentences about values would only repeat an error of a type.
+        if set(mistyped) <= set(TOLERATED):
+            errors += wrong_values(values, groups)
+        return [{"errors": errors, "warnings": warnings}]

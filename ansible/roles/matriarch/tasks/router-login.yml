@@ -3,7 +3,9 @@
   ansible.builtin.shell:
     cmd: dpkg --compare-versions "$(dpkg-query -W -f '${Version}' pgbouncer)" ge 1.19 && matriarchctl --help | grep -q router-login  # noqa: risky-shell-pipe
   register: matriarch_can_look_up
-  when: matriarch_is_router and not matriarch_facts.has_router and matriarch_standby_of == '' and matriarch_pooler_file is file
+  when:
+    - matriarch_is_router and not matriarch_facts.has_router and matriarch_standby_of == ''
+    - matriarch_pooler_file is file and matriarch_application != 'matriarch_pooler'
   changed_when: false
   failed_when: false
 
