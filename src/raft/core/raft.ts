@@ -1,6 +1,7 @@
 import { passTick } from './duties.ts'
 import { preCampaign } from './election.ts'
 import { flush } from './flush.ts'
+import { sendHeartbeat } from './heartbeat.ts'
 import { changed, isMember, type MembershipChange } from './membership.ts'
 import { askRead } from './reads.ts'
 import { receive } from './receive.ts'
@@ -163,6 +164,11 @@ export class Raft {
   /** Reports that a connection has broken or refused a message, so messages in flight to that member may be lost. */
   reportLost(id: NodeId): void {
     this.#state.followers.get(id)?.connectionLost()
+  }
+
+  /** Reports a new connection. A leader sends its heartbeat there at once, because a member that has just started waits for that. */
+  reportConnected(id: NodeId): void {
+    if (this.isLeader) sendHeartbeat(this.#state, id)
   }
 
   /** Compacts the log. `data` is the state after the applied entry `index`. The last `keep` entries stay for followers that lag. */

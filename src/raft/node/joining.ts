@@ -26,6 +26,8 @@ interface JoiningDeps {
   readonly driver: Driver
   /** Says why this member stays out after `matriarchctl recover` has replaced its group, or returns `null` if that is not the case. */
   readonly dismissal: () => string | null
+  /** Returns a signal that aborts at the next change of the leader, and when this member stops. */
+  readonly leaderChange: () => AbortSignal
   readonly clock: Clock
   readonly log: Log
   readonly call: (address: string, request: Request, budget: Budget) => Promise<CallOutcome>
@@ -83,6 +85,7 @@ export class Joining {
   async run(signal: AbortSignal): Promise<void> {
     const { clock, log } = this.#deps
     for (let round = 0; !signal.aborted; round += 1) {
+      const leaderChange = this.#deps.leaderChange()
       const reason = await this.#round(round, signal)
       if (reason === null) {
         this.#settled = true
@@ -91,7 +94,7 @@ export class Joining {
       }
       if (this.#arrival.kind === 'on the way' && this.#arrival.reason !== reason) log.info(reason)
       this.#arrival = { kind: 'on the way', reason }
-      await clock.sleep(ROUND_MS, signal)
+      await clock.sleep(ROUND_MS, leaderChange)
     }
   }
 

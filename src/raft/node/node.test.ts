@@ -6,6 +6,7 @@ import { join } from 'node:path'
 import { type TestContext, test } from 'node:test'
 import { budget, freePorts, LogBook, systemClock, systemRandom } from '../../../test/support/real.ts'
 import { Wire } from '../../../test/support/relays.ts'
+import type { Clock } from '../../ports/clock.ts'
 import { Session } from '../client/session.ts'
 import type { Message, Write } from '../core/types.ts'
 import { foundingImage } from '../replica/group.ts'
@@ -31,6 +32,7 @@ class Group {
   readonly nodes = new Map<number, RaftNode>()
   /** A member listens on the port given here, if that differs from its advertised port. */
   readonly binds = new Map<number, number>()
+  clock: Clock = systemClock
   readonly #ports: readonly number[]
 
   constructor(t: TestContext, ports: readonly number[]) {
@@ -45,7 +47,10 @@ class Group {
     const selfAddress = `127.0.0.1:${port}`
     const partners = this.#ports.filter((one) => one !== port).map((one) => `127.0.0.1:${one}`)
     const bind = { host: '127.0.0.1', port: this.binds.get(port) ?? port }
-    return RaftNode.start({ selfAddress, bind, partners, dataDir: this.folder, password: null, tls: null }, deps)
+    return RaftNode.start(
+      { selfAddress, bind, partners, dataDir: this.folder, password: null, tls: null },
+      { ...deps, clock: this.clock },
+    )
   }
 
   async start(port: number): Promise<RaftNode> {
@@ -400,4 +405,32 @@ test("if only a member's outgoing connection to the leader is broken, the member
 
   await put(nodeAt(cutOff), 'k', '1')
   assert.equal(await get(nodeAt(cutOff), 'k'), '1')
+})
+
+test('a member that returns waits for no pause between connections, no heartbeat and no poll', async (t) => {
+  const ports = await freePorts(3)
+  const group = new Group(t, ports)
+  const timers = { areStopped: false, running: 0 }
+  group.clock = {
+    ...systemClock,
+    async sleep(ms, signal) {
+      if (ms < 200) return systemClock.sleep(ms, signal)
+      if (timers.areStopped) return systemClock.sleep(3_600_000, signal)
+      timers.running += 1
+      await systemClock.sleep(ms, signal)
+      timers.running -= 1
+    },
+  }
+  await Promise.all(ports.map((port) => group.start(port)))
+  await until('all have arrived', () => group.allArrived)
+  const away = ports.find((port) => !group.nodes.get(port)?.replica.raft.isLeader) ?? 0
+  await group.stop(away)
+  await pause(300)
+  timers.areStopped = true
+  await until('the last timer has ended', () => timers.running === 0)
+  await group.start(away)
+  // A leader that stops needs its timers.
+  await until('it has arrived again', () => group.allArrived).finally(() => {
+    timers.areStopped = false
+  })
 })

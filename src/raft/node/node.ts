@@ -123,12 +123,14 @@ export class RaftNode implements KeyAccess {
         void (own ?? service.answer(body, this.#isOtherGroup(group))).then(answer)
       },
       onLost: (address) => this.#onLost(address),
+      onConnected: (address) => this.#onConnected(address),
     })
     this.#joining = new Joining({
       id: opened.storage.id,
       partners: options.partners,
       newGroup: this.#newGroup,
       dismissal: () => this.#succession.dismissal,
+      leaderChange: () => this.#leaderChange.signal,
       driver: this.#driver,
       clock,
       log,
@@ -513,6 +515,13 @@ export class RaftNode implements KeyAccess {
     for (const { id } of this.replica.raft.status.followers) {
       if (addressOf(id) === address) this.replica.raft.reportLost(id)
     }
+  }
+
+  #onConnected(address: string): void {
+    for (const { id } of this.replica.raft.status.followers) {
+      if (addressOf(id) === address) this.replica.raft.reportConnected(id)
+    }
+    this.#driver.kick()
   }
 
   /** Runs every second: keeps the connections in line with the membership, pings the peers, and asks them why no leader is heard. */

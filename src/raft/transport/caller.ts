@@ -42,6 +42,8 @@ export class Caller {
    */
   #unansweredSince: Instant | null = null
   #pauseMs = FIRST_PAUSE_MS
+  /** Ends the running pause early. The first pause is always kept, so that two peers whose connections break at once cannot drive each other. */
+  #longPause: AbortController | null = null
   #waiting: (() => void)[] = []
 
   constructor(options: CallerOptions) {
@@ -94,8 +96,14 @@ export class Caller {
     }
   }
 
+  /** Tries again at once if the last attempts have failed. The owner calls this when the peer has shown that it runs. */
+  retryNow(): void {
+    this.#longPause?.abort()
+  }
+
   close(): void {
     this.#end.abort()
+    this.#longPause?.abort()
     this.#link?.close('closing')
     this.#wake()
   }
@@ -132,7 +140,8 @@ export class Caller {
     const { clock } = this.#options
     const pauseMs = this.#pauseMs
     this.#pauseMs = Math.min(LAST_PAUSE_MS, pauseMs * 2)
-    await clock.sleep(pauseMs, this.#end.signal)
+    this.#longPause = pauseMs > FIRST_PAUSE_MS ? new AbortController() : null
+    await clock.sleep(pauseMs, (this.#longPause ?? this.#end).signal)
     if (!this.#end.signal.aborted) this.#connect()
   }
 

@@ -30,6 +30,8 @@ export interface MeshOptions extends Trust {
   readonly onRequest: (body: JsonObject, answer: (body: JsonObject) => void, sendersGroup: string | null) => void
   /** This is called when the outgoing connection to an address has ended, so that messages to it may be lost. */
   readonly onLost: (address: string) => void
+  /** This is called when the outgoing connection to an address has opened. */
+  readonly onConnected?: (address: string) => void
 }
 
 export type CallOutcome =
@@ -178,7 +180,7 @@ export class Mesh {
   #caller(address: string): Caller {
     const known = this.#callers.get(address)
     if (known) return known
-    const { clock, onLost, self, secret, tls } = this.#options
+    const { clock, onLost, onConnected, self, secret, tls } = this.#options
     const caller = new Caller({
       address,
       clock,
@@ -192,7 +194,10 @@ export class Mesh {
         if (!this.#isClosed) this.#problemLog.note(address, `raft: no connection to ${address}: ${reason}`, ABSENCE_MS)
         onLost(address)
       },
-      onReady: () => this.#problemLog.over(address, `raft: connected to ${address}`),
+      onReady: () => {
+        this.#problemLog.over(address, `raft: connected to ${address}`)
+        onConnected?.(address)
+      },
     })
     this.#callers.set(address, caller)
     return caller
@@ -210,9 +215,10 @@ export class Mesh {
       side: 'acceptor',
       self,
       secret,
-      onReady: () => {
+      onReady: ({ peer }) => {
         // Without a password or certificates no peer can authenticate, so every connection stays under the limits for unauthenticated ones.
         if (secret ?? tls) this.#unauthenticated.passed(socket)
+        if (peer.kind === 'member') this.#callers.get(addressOf(peer.id))?.retryNow()
       },
       onText: (own, text) => this.#onText(own, text),
       onClose: (own, reason) => {

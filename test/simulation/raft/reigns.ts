@@ -47,13 +47,17 @@ function spoilWires({ members, network }: RaftWorld, rng: Rng, cutRate: number):
 }
 
 /**
- * Submits commands without effect to the leader, to fill its log. Sometimes also reports its connections as broken, or proposes membership changes.
+ * Submits commands without effect to the leader, to fill its log. Sometimes also reports its connections as renewed, or proposes membership changes.
  */
 function makeWork(world: RaftWorld, leader: SimMember, rng: Rng, changes: number): void {
   const { replica } = leader
   if (!replica) return
   for (let i = rng.int(0, 3); i > 0; i -= 1) replica.submit({ kind: 'expire', lease: 'nobody', renewal: 0 }, () => {})
-  if (rng.chance(0.2)) for (const { id } of world.members) replica.raft.reportLost(id)
+  if (rng.chance(0.2))
+    for (const { id } of world.members) {
+      replica.raft.reportLost(id)
+      replica.raft.reportConnected(id)
+    }
   for (let i = rng.int(0, changes); i > 0; i -= 1) {
     const change = anyChange(world, leader, rng)
     if (change) replica.raft.proposeMembership(change)
