@@ -23,7 +23,7 @@ const DELAYED_MS = 5000
 export const FAULTS: readonly Scenario[] = [
   { name: 'switchover', runs: 8, isLossless: true, run: switchover },
   { name: 'crash', run: crash },
-  { name: 'host-silent', run: (bench) => loseHosts(bench, (old) => [old], { timesArming: true }) },
+  { name: 'host-silent', run: (bench) => loseHosts(bench, (old) => [old]) },
   { name: 'agent-killed', run: killAgent },
   { name: 'partition', run: isolatePrimary },
   { name: 'disk-hung', run: hangDisk },
@@ -76,7 +76,7 @@ async function forgetFailover({ cluster }: Bench, record: 'crash_failover_at' | 
 function loseHosts(
   bench: Bench,
   victims: (primary: Member) => readonly Member[],
-  more: Pick<Probe, 'timesArming' | 'inPlace' | 'watchMs' | 'returnsAfterMs'> = {},
+  more: Pick<Probe, 'inPlace' | 'watchMs' | 'returnsAfterMs'> = {},
 ): Promise<Figures> {
   return probe(bench, {
     waitsForLease: !more.inPlace,

@@ -53,9 +53,8 @@ const FAULTS: Readonly<Record<string, readonly [string, string]>> = {
 
 /** The rows of the table of times after a failover: title, scenario, name of the figure, and whether the row applies only to fast failover. */
 const AFTERWARDS: readonly (readonly [string, string, string, boolean])[] = [
-  ['Fast failover is unarmed after the first commit', 'host-silent', 'unarmedMs', true],
   [
-    `No commits after a second loss ${SECOND_LOSS_MS / 1000} s after that commit, with five members`,
+    `No commits after a second loss ${SECOND_LOSS_MS / 1000} s after the first new commit, with five members`,
     'second-loss',
     'gapMs',
     true,

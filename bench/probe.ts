@@ -3,7 +3,6 @@ import { longestOutage } from '../src/ctl/drill/checker.ts'
 import type { Commit } from '../src/ctl/drill/record.ts'
 import type { End } from '../test/chaos/gray-faults.ts'
 import { DrillClients } from '../test/harness/drill-clients.ts'
-import { isArmed } from '../test/harness/fast-failover.ts'
 import type { Member } from '../test/harness/member.ts'
 import { Session } from '../test/harness/sql.ts'
 import { sleep, until } from '../test/harness/wait.ts'
@@ -16,8 +15,6 @@ const OUTAGE_LIMIT_MS = 120_000
 const REJOIN_LIMIT_MS = 180_000
 /** The sessions of a killed postmaster end within this time. */
 const AFTERMATH_MS = 100
-/** Fast failover counts as armed again when it has stayed so for this long. */
-const ARMED_MS = 1000
 
 /** What a step of a run can use. */
 export interface Moment {
@@ -35,8 +32,6 @@ export interface Probe {
   readonly act: (old: Member, moment: Moment) => Promise<void>
   /** The same member may be the primary afterwards. */
   readonly inPlace?: boolean
-  /** Measures for how long the successor leads without fast failover. */
-  readonly timesArming?: boolean
   /** The former primary returns this long after the event, however soon it was replaced. On a busy cluster its successor is busy from then on. */
   readonly returnsAfterMs?: number
   /** How long to go on writing after writes were possible again. */
@@ -82,7 +77,6 @@ export async function probe(bench: Bench, steps: Probe): Promise<Figures> {
       ),
     )
     const next = cluster.member(first.target ?? '')
-    const unarmed = steps.timesArming && hasFastFailover ? { unarmedMs: await unarmedMs(next, first.at) } : {}
     await sleep(Math.max(0, first.at + watchMs - performance.now()))
     await repairAll()
     await steps.after?.(old)
@@ -108,7 +102,6 @@ export async function probe(bench: Bench, steps: Probe): Promise<Figures> {
       ...(router && { routerGapMs: gapMs(routed()) }),
       dualWriteMs: Math.max(0, ...twoWriters.map(({ fromMs, toMs }) => Math.max(1, toMs - fromMs))),
       moved: Number(next !== old),
-      ...unarmed,
       ...rejoin,
       acknowledged,
       lost,
@@ -144,14 +137,4 @@ export async function streamsAfterMs(
   } finally {
     session.destroy()
   }
-}
-
-/** The time from the primary's first commit until fast failover stays armed. Armed periods shorter than `ARMED_MS` count as unarmed. */
-async function unarmedMs(primary: Member, firstCommitAt: number): Promise<number> {
-  let armedAt: number | null = null
-  const at = await until(`${primary.name} arms fast failover`, OUTAGE_LIMIT_MS, () => {
-    armedAt = isArmed(primary) ? (armedAt ?? performance.now()) : null
-    return armedAt !== null && performance.now() - armedAt >= ARMED_MS && armedAt
-  })
-  return Math.ceil(at - firstCommitAt)
 }

@@ -100,10 +100,9 @@ test('the README shows the runs with a shorter ttl only in their own row, and no
   assert.equal(cellsOf(text, "The same with Patroni's shortest `ttl`, 20")[0], '2.00 s')
 })
 
-test('the times until the old primary rejoins and until fast failover is armed again are taken from the runs in which a host goes silent', () => {
-  const text = page([7000, 9000].map((rejoinMs) => run({ gapMs: 1500, rejoinMs, unarmedMs: 400 })))
+test('the time until the old primary rejoins is taken from the runs in which a host goes silent', () => {
+  const text = page([7000, 9000].map((rejoinMs) => run({ gapMs: 1500, rejoinMs })))
   assert.equal(cellsOf(text, 'The lost primary streams again')[0], '8.00 / 9.00 (2)')
-  assert.deepEqual(cellsOf(text, 'Fast failover is unarmed after the first commit'), ['0.40 / 0.40 (2)', '-', '-'])
 })
 
 test('the row about agents at rest leaves out the leader figures if the run has not measured them', () => {
