@@ -3,9 +3,7 @@
  * first agent runs `upgrade copy` to make the data.
  */
 
-import { rmSync } from 'node:fs'
 import { realpath, rename, writeFile } from 'node:fs/promises'
-import { join } from 'node:path'
 import { isObject } from '../../cluster/text/json.ts'
 import { textForm } from '../../cluster/text/values.ts'
 import { printYaml } from '../../config/yaml/yaml-print.ts'
@@ -25,6 +23,7 @@ import { readSnapshot } from '../dcs/reading.ts'
 import { CtlError } from '../errors.ts'
 import type { Session } from '../session.ts'
 import { ProgressDisplay } from '../term/progress-display.ts'
+import { takeCopyFolder } from './copy-folder.ts'
 import { LeaderServer, leaderServer } from './leader-server.ts'
 import { bothInstallations, copySource, replicationUser } from './rehearse.ts'
 import { recordOf } from './sides.ts'
@@ -109,8 +108,7 @@ export async function copyCluster(
     const hostGlibcVersion = await collationVersion(signal)
     // An agent would mistake a partial data directory for a cluster, so the data move there only when they are complete.
     const dataDir = await realpath(member.dataDir).catch(() => member.dataDir)
-    const folder = scratchFolder(`${dataDir}.copy`)
-    const newDataDir = join(folder, 'new')
+    const { newDataDir, workDir } = takeCopyFolder(dataDir)
     let position = ''
     const display = new ProgressDisplay(session)
     const making = makeNewData(
@@ -120,7 +118,7 @@ export async function copyCluster(
         target,
         user: server.login.user,
         dataDir: newDataDir,
-        workDir: join(folder, 'old'),
+        workDir,
         logDir: logFolderOf(dataDir),
         position: async () => {
           // The slots and the copy must stand at one LSN, so that the subscriptions neither miss nor repeat a commit.
@@ -159,14 +157,6 @@ export async function copyCluster(
   } finally {
     server.close()
   }
-}
-
-/** Removes the folder now, and when this program ends in any way. */
-function scratchFolder(path: string): string {
-  const remove = (): void => rmSync(path, { recursive: true, force: true, maxRetries: 10 })
-  remove()
-  process.once('exit', remove)
-  return path
 }
 
 /**
