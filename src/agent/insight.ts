@@ -20,10 +20,12 @@ const DISK_MS = 300
 interface InsightParts {
   readonly dataDir: () => string
   readonly disks: Disks
+  /** Members that have vanished from the DCS. */
   readonly lost: LostMembers
   readonly raftGroup: () => RaftGroup | null
   readonly history: Pick<WalHistory, 'since'>
   readonly work: Insight['work']
+  /** Checks between cycles whether the DCS answers. */
   readonly probe: StoreProbe
   readonly activity: ActivityWatch
   /** The postmaster's PID. */
@@ -31,7 +33,10 @@ interface InsightParts {
   readonly ask: Insight['ask']
 }
 
-/** Builds the view of the cluster that this agent gives to `status` and the dashboard. */
+/**
+ * Implements `Insight`, through which the REST API reads what this agent knows for `status` and the dashboard: the last view of the DCS, the lease,
+ * disks, lost members and previews of an election. A hung disk must not hold up those requests.
+ */
 export function createInsight(
   { memory, clock, recovery, sql, fastFailover, probes }: Ha,
   { disks, lost, raftGroup, history, work, probe, activity, ask, postmaster, dataDir }: InsightParts,
@@ -84,8 +89,8 @@ export function createInsight(
     successors(leader, documents) {
       const known = view()
       if (!known) return []
-      const heard = [...documents].map(([name, document]) => readPeerStatus(name, document))
-      return previewSuccession({ view: known, settings: memory.settings }, leader, heard)
+      const statuses = [...documents].map(([name, document]) => readPeerStatus(name, document))
+      return previewSuccession({ view: known, settings: memory.settings }, leader, statuses)
     },
   }
 }

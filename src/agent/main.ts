@@ -1,3 +1,6 @@
+/*
+ * The entry point of the program `matriarch`. It dispatches the subcommands and options, or loads the configuration and runs the agent until it ends.
+ */
 import { existsSync } from 'node:fs'
 import { MINIMUM_GUARDED_TIMING, MINIMUM_TIMING, type Timing } from '../cluster/settings/settings.ts'
 import { errorText } from '../cluster/text/error-text.ts'
@@ -73,7 +76,7 @@ async function perform(read: Arguments): Promise<number> {
       return validate(read)
     case 'sample':
     case 'generate':
-      return generated(read)
+      return generate(read)
     case 'explain': {
       const { explain } = await import('./explain.ts')
       return explain(read.configPath)
@@ -92,7 +95,7 @@ async function perform(read: Arguments): Promise<number> {
   }
 }
 
-async function generated(args: Arguments): Promise<number> {
+async function generate(args: Arguments): Promise<number> {
   const { generateConfiguration } = await import('./generate.ts')
   return generateConfiguration(args)
 }
@@ -113,24 +116,26 @@ async function run(args: Arguments): Promise<number> {
   for (const variable of environment.consumed) delete process.env[variable]
   const origin: ConfigOrigin = { path: args.configPath, environment }
   const loaded = await loadConfiguration({ path: args.configPath, env: environment })
-  if (loaded.kind === 'broken') return complain(loaded.problems, loaded.exitCode)
+  if (loaded.kind === 'broken') return printProblems(loaded.problems, loaded.exitCode)
+  // A witness only votes in the built-in Raft, and has no PostgreSQL.
   if (isWitness(loaded.local.document)) {
     const { runWitness } = await import('./raft-controller.ts')
     return runWitness(loaded.local.document)
   }
-  const first = effectiveConfig({ local: loaded.local, dynamic: {}, previous: null, place: place() })
-  if (first.kind === 'broken') return complain(first.problems, first.exitCode)
+  // The local file alone is enough for the checks, and names the data directory in which the dynamic configuration is cached.
+  const localOnly = effectiveConfig({ local: loaded.local, dynamic: {}, previous: null, place: place() })
+  if (localOnly.kind === 'broken') return printProblems(localOnly.problems, localOnly.exitCode)
   if (process.getuid?.() === 0) {
     process.stderr.write(AS_ROOT)
     return 1
   }
-  const refusal = oldServer(first.config.postgresql)
+  const refusal = oldServer(localOnly.config.postgresql)
   if (refusal !== null) {
     process.stderr.write(`matriarch: ${refusal}. Nothing was changed.\n`)
     return 1
   }
-  const minimumTiming = hasGuard(first.config) ? MINIMUM_GUARDED_TIMING : MINIMUM_TIMING
-  const initial = await initialDynamic(first.config)
+  const minimumTiming = hasGuard(localOnly.config) ? MINIMUM_GUARDED_TIMING : MINIMUM_TIMING
+  const initial = await initialDynamic(localOnly.config)
   const effective = effectiveConfig({
     local: loaded.local,
     dynamic: initial.dynamic,
@@ -138,7 +143,7 @@ async function run(args: Arguments): Promise<number> {
     place: place(),
     minimumTiming,
   })
-  if (effective.kind === 'broken') return complain(effective.problems, effective.exitCode)
+  if (effective.kind === 'broken') return printProblems(effective.problems, effective.exitCode)
   const warnings = [...effective.warnings, ...initial.warnings]
   return start(effective.config, loaded.local, origin, { minimumTiming, warnings })
 }
@@ -160,16 +165,16 @@ async function start(
   { minimumTiming, warnings }: { readonly minimumTiming: Timing; readonly warnings: readonly Problem[] },
 ): Promise<number> {
   const assembled = await assemble(config, local, origin, minimumTiming)
-  if (assembled.kind === 'problems') return complain(assembled.problems, 1)
+  if (assembled.kind === 'problems') return printProblems(assembled.problems, 1)
   const { agent, log } = assembled
   tellProblems(log.log('config'), warnings)
   process.on('SIGURG', agent.expectReplacement)
   process.on('SIGHUP', agent.requestReload)
   process.on('SIGTERM', agent.terminate)
   process.on('SIGINT', agent.terminate)
-  const survive = survivor(log.log('agent'), () => systemClock.now())
-  process.on('uncaughtException', survive)
-  process.on('unhandledRejection', survive)
+  const onUncaught = survivor(log.log('agent'), () => systemClock.now())
+  process.on('uncaughtException', onUncaught)
+  process.on('unhandledRejection', onUncaught)
   const exit = await agent.run().catch((error: unknown) => {
     log.log('agent').critical(`The agent ends: ${errorText(error)}`)
     return 1
@@ -177,7 +182,7 @@ async function start(
   return (await log.flush()) === 'full' && exit === 0 ? LOG_IS_STUCK : exit
 }
 
-function complain(problems: readonly Problem[], exitCode: number): number {
+function printProblems(problems: readonly Problem[], exitCode: number): number {
   for (const problem of problems) process.stderr.write(`${printProblem(problem)}\n`)
   return exitCode
 }

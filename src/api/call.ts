@@ -10,11 +10,12 @@ import type { StatusText } from './monitoring/status-text.ts'
 import type { ApiRequest } from './request.ts'
 import type { ApiResponse } from './response.ts'
 
-/** This is all that a handler can reach while it serves a request. */
+/** The context of one REST request: all that its handler can reach. */
 export interface Call<Control extends ReadingControl = AgentControl> {
   readonly control: Control
   readonly clock: Clock
   readonly log: Log
+  /** Runs the status query on PostgreSQL, which concurrent requests share. */
   readonly observer: Observer
   readonly statusText: StatusText
   readonly dashboard: DashboardQueries
@@ -32,11 +33,16 @@ export interface Call<Control extends ReadingControl = AgentControl> {
 
 /** The methods of the dashboard that handlers use. The dashboard keeps its state from one request to the next. */
 interface DashboardQueries {
+  /** Detects commits that are stuck. */
   readonly commits: CommitWatch
   readonly viewers: { answer(call: ReadingCall): ApiResponse }
+  /** The cluster's state for the page, or `null` before the first read of the DCS. */
   document(call: ReadingCall): Promise<string | null>
+  /** How many members could take over from this one, or `null` if that is unknown. */
   successors(call: ReadingCall): number | null
+  /** Whether only a switchover can change the leader, and the user has accepted that with `expect_redundancy: false`. */
   isNoFailoverAccepted(call: ReadingCall): boolean
+  /** For each other member, whether it has failed to answer. */
   silences(call: ReadingCall): ReadonlyMap<string, boolean>
 }
 

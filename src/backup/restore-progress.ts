@@ -1,3 +1,4 @@
+/* A restore and its WAL replay can take hours. These wrappers run them, and measure their progress meanwhile. */
 import { createReadStream } from 'node:fs'
 import { readdir, stat } from 'node:fs/promises'
 import { join } from 'node:path'

@@ -25,7 +25,7 @@ import type { BackupSource, BackupTool, RestoreRequest } from './tools/port.ts'
 export interface TestRestore {
   readonly tool: BackupTool
   readonly backup: Backup
-  /** Without a goal, only the backup's own WAL is replayed. */
+  /** The end of the archived WAL, up to which the test replays. Without it, only the backup's own WAL is replayed. */
   readonly goal?: ReplayGoal
   /** The member's own server. The copy is restored beside it and is checked as the same user. */
   readonly source: Pick<BackupSource, 'dataDir' | 'user'>
@@ -79,10 +79,10 @@ export async function testRestore(request: TestRestore, signal: AbortSignal): Pr
         logFile: join(folder, 'log'),
       }
       try {
-        const unrecovered = await recoverWatched(place, watched)
-        const early = goal && (await earlyEnd(place, goal, unrecovered))
-        if (early) return signal.aborted ? { kind: 'not made', reason: 'cancelled' } : early
-        const failure = unrecovered ?? (await examine(place, source.user, watched))
+        const recoveryFailure = await recoverWatched(place, watched)
+        const earlyEnd = goal && (await detectEarlyEnd(place, goal, recoveryFailure))
+        if (earlyEnd) return signal.aborted ? { kind: 'not made', reason: 'cancelled' } : earlyEnd
+        const failure = recoveryFailure ?? (await runAmcheck(place, source.user, watched))
         if (signal.aborted) return { kind: 'not made', reason: 'cancelled' }
         if (failure?.includes('No space left on device')) return { kind: 'not made', reason: failure }
         return failure === null ? { kind: 'good' } : { kind: 'bad', reason: failure }
@@ -107,7 +107,11 @@ function recoveryTo(goal: ReplayGoal | null, backup: Backup): Pick<RestoreReques
  * Detects a replay that ended too early. PostgreSQL treats a damaged record as the end of the WAL. Before version 13 it then ends recovery without an
  * error, although it has not reached the recovery target.
  */
-async function earlyEnd({ logFile }: CopyPlace, goal: ReplayGoal, failure: string | null): Promise<TestOutcome | null> {
+async function detectEarlyEnd(
+  { logFile }: CopyPlace,
+  goal: ReplayGoal,
+  failure: string | null,
+): Promise<TestOutcome | null> {
   if (failure !== null && !failure.includes('before configured recovery target')) return null
   let last = ''
   for (const [, name = ''] of (await readFile(logFile, 'latin1')).matchAll(RESTORED_SEGMENT))
@@ -120,7 +124,7 @@ async function earlyEnd({ logFile }: CopyPlace, goal: ReplayGoal, failure: strin
 }
 
 /** @returns what is wrong with the data, or `null` if no fault was found */
-async function examine(place: CopyPlace, user: string, { signal, onProgress }: Watched): Promise<string | null> {
+async function runAmcheck(place: CopyPlace, user: string, { signal, onProgress }: Watched): Promise<string | null> {
   onProgress('pg_amcheck')
   const { binDir, socketDir, port } = place
   const seen = await askCopy(place, user, 'SELECT count(*) FROM pg_catalog.pg_database', signal)

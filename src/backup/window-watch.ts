@@ -18,7 +18,7 @@ const GAP_REPORT_MS = 24 * 3_600_000
  * After a slow listing of the archive, the pause before the next is about this many times its duration. So frequent requests cannot keep the agent
  * listing a large archive.
  */
-const LISTING_SHARE = 20
+const LISTING_PAUSE_FACTOR = 20
 /** A listing that takes no longer than this causes no pause. */
 const QUICK_MS = 1000
 /** Only this many spans of unbroken WAL get an end time, because the first refresh after a start fetches a segment for each. */
@@ -34,9 +34,9 @@ export class WindowWatch {
   #window: RecoveryWindow | null = null
   #verdict: WalVerdict | null = null
   /** Set while no backup leads to the end of the archive: the last segment that one does lead to, and since when that has been so. */
-  #broken: { readonly at: string; readonly since: Instant } | null = null
-  /** The inputs of the last listing (`question`). While they are the same, its result is used until `goodUntil`. */
-  #last = { question: '', goodUntil: LONG_AGO }
+  #gap: { readonly at: string; readonly since: Instant } | null = null
+  /** The inputs of the last listing of the archive (`question`). While they are the same, its result is used until `goodUntil`. */
+  #lastListing = { question: '', goodUntil: LONG_AGO }
 
   constructor(clock: Clock, reader: Pick<ArchiveReader, 'read' | 'lastCommit'>) {
     this.#clock = clock
@@ -48,6 +48,7 @@ export class WindowWatch {
     return this.#window
   }
 
+  /** What the backup schedule needs to know: which backups can be restored, and since when none leads to the end of the archive. */
   get verdict(): WalVerdict | null {
     return this.#verdict
   }
@@ -71,10 +72,11 @@ export class WindowWatch {
   forget(reason: string | null): void {
     this.#window = reason === null ? null : unknownWindow(reason)
     this.#verdict = null
-    this.#broken = null
-    this.#last = { question: '', goodUntil: LONG_AGO }
+    this.#gap = null
+    this.#lastListing = { question: '', goodUntil: LONG_AGO }
   }
 
+  /** Lists the archive, unless the last listing still holds, and computes the window from its spans (unbroken runs of WAL segments). */
   async refresh(
     tool: ReadingTool,
     repository: Repository,
@@ -92,9 +94,9 @@ export class WindowWatch {
     const question = JSON.stringify([tests, facts.timeline, facts.isArchiving])
     // While a gap is suspected, the archive is listed again without the usual pause. Nothing that is written now can be restored, and the backup
     // that repairs this starts only after a second listing has confirmed the gap.
-    const suspected = this.#verdict?.brokenSinceMs === null ? this.#broken : null
+    const suspected = this.#verdict?.brokenSinceMs === null ? this.#gap : null
     const isUrgent = suspected !== null && elapsedMs(suspected.since, began) >= GAP_PATIENCE_MS
-    if (question === this.#last.question && began < this.#last.goodUntil && !isUrgent) return
+    if (question === this.#lastListing.question && began < this.#lastListing.goodUntil && !isUrgent) return
     const archive = await this.#reader.read(tool, repository, facts.timeline, signal)
     if (signal.aborted) return
     if (typeof archive === 'string') return this.forget(archive)
@@ -106,20 +108,21 @@ export class WindowWatch {
       if (atMs !== null) commits.set(span, atMs)
     }
     if (signal.aborted) return
-    this.#last = { question, goodUntil: later(began, Math.max(0, tookMs - QUICK_MS) * LISTING_SHARE) }
+    this.#lastListing = { question, goodUntil: later(began, Math.max(0, tookMs - QUICK_MS) * LISTING_PAUSE_FACTOR) }
     this.#window = recoveryWindow(spans, commits)
-    const hasSound = soundBackups(backups).some(({ hasErrors }) => !hasErrors)
+    const hasUsableBackup = soundBackups(backups).some(({ hasErrors }) => !hasErrors)
     this.#verdict = {
       restorable: new Set(spans.flatMap((span) => span.backups.map(({ label }) => label))),
-      brokenSinceMs: this.#brokenSinceMs(hasSound && !reachesEnd(spans), spans, began),
+      brokenSinceMs: this.#brokenSinceMs(hasUsableBackup && !reachesEnd(spans), spans, began),
     }
   }
 
+  /** The wall-clock time since which no backup leads to the end of the archive. It is `null` until that has lasted for `GAP_PATIENCE_MS`. */
   #brokenSinceMs(isBroken: boolean, spans: readonly Span[], now: Instant): number | null {
     const at = spans.at(-1)?.lastSegments[0] ?? ''
-    if (!isBroken) this.#broken = null
-    else if (this.#broken?.at !== at) this.#broken = { at, since: now }
-    const forMs = this.#broken ? elapsedMs(this.#broken.since, now) : 0
+    if (!isBroken) this.#gap = null
+    else if (this.#gap?.at !== at) this.#gap = { at, since: now }
+    const forMs = this.#gap ? elapsedMs(this.#gap.since, now) : 0
     return forMs >= GAP_PATIENCE_MS ? this.#clock.wallMs() - forMs : null
   }
 }

@@ -16,9 +16,9 @@ export function forRole(
   const suffix = roleClass(role)
   if (suffix === null) return { postgresql, warnings: [] }
   const { section } = postgresql
-  const over = section[`parameters_${suffix}`]
-  const entries = isObject(over) ? Object.entries(namedParameters(over)) : []
-  const free = Object.fromEntries(entries.filter(([name]) => !isEnforced(name)))
+  const roleParameters = section[`parameters_${suffix}`]
+  const entries = isObject(roleParameters) ? Object.entries(namedParameters(roleParameters)) : []
+  const overridable = Object.fromEntries(entries.filter(([name]) => !isEnforced(name)))
   const lines = (
     key: 'pg_hba' | 'pg_ident' | 'pg_hosts',
     general: readonly string[] | null,
@@ -31,7 +31,7 @@ export function forRole(
   return {
     postgresql: {
       ...postgresql,
-      parameters: withoutNulls(overlayParameters(postgresql.parameters, free)),
+      parameters: withoutNulls(overlayParameters(postgresql.parameters, overridable)),
       pgHba: lines('pg_hba', postgresql.pgHba),
       pgIdent: lines('pg_ident', postgresql.pgIdent),
       pgHosts: lines('pg_hosts', postgresql.pgHosts),

@@ -110,7 +110,7 @@ const STAYS_LOCAL = new Set(
 
 /** @param environment the document of `PATRONI_*` variables */
 export function runningConfiguration(base: JsonObject, server: RunningServer, environment: JsonObject): JsonObject {
-  const of = (name: string): string => server.settings.find((one) => one.name === name)?.value ?? ''
+  const valueOf = (name: string): string => server.settings.find((one) => one.name === name)?.value ?? ''
   const hasOwnKey = ({ name }: ServerSetting): boolean =>
     ['data_directory', 'cluster_name', 'listen_addresses', 'port'].includes(name)
   const rest = server.settings.filter((one) => !hasOwnKey(one))
@@ -118,15 +118,15 @@ export function runningConfiguration(base: JsonObject, server: RunningServer, en
     Object.fromEntries(settings.map(({ name, value }) => [name, value]))
   const shared = entries(rest.filter(({ name }) => !STAYS_LOCAL.has(name)))
   // A standalone server may have a value that is too low for a cluster, such as no kept WAL. The default replaces such a value.
-  const tooLittle = new Set(checkedDynamicParameters(shared).findings.map(({ path }) => path.at(-1)))
-  const usable = Object.fromEntries(Object.entries(shared).filter(([name]) => !tooLittle.has(name)))
-  const ofHost = textForm(objectAt(base, 'postgresql')['connect_address'] ?? '').replace(/:\d+$/, '')
-  const address = outwardAddress(of('listen_addresses')) ?? ofHost
+  const tooLow = new Set(checkedDynamicParameters(shared).findings.map(({ path }) => path.at(-1)))
+  const usable = Object.fromEntries(Object.entries(shared).filter(([name]) => !tooLow.has(name)))
+  const hostAddress = textForm(objectAt(base, 'postgresql')['connect_address'] ?? '').replace(/:\d+$/, '')
+  const address = outwardAddress(valueOf('listen_addresses')) ?? hostAddress
   const merged = mergePatch(base, {
-    ...(of('cluster_name') === '' ? {} : { scope: of('cluster_name').replaceAll('/', '-') }),
+    ...(valueOf('cluster_name') === '' ? {} : { scope: valueOf('cluster_name').replaceAll('/', '-') }),
     postgresql: {
-      data_dir: of('data_directory'),
-      listen: `${of('listen_addresses')}:${of('port')}`,
+      data_dir: valueOf('data_directory'),
+      listen: `${valueOf('listen_addresses')}:${valueOf('port')}`,
       connect_address: `${address}:${server.port}`,
       bin_dir: server.binDir,
       parameters: entries(rest.filter(({ name }) => STAYS_LOCAL.has(name))),

@@ -37,8 +37,9 @@ export function mergedDocument(local: JsonObject, dynamic: DynamicConfiguration,
   const merged: JsonObject = { ...base, ...Object.fromEntries(overlay) }
   const withCitus = validCitus(merged['citus']) ? quorumByDefault(merged) : merged
   const section = isObject(local['postgresql']) ? local['postgresql'] : {}
-  const isSized = parseBool(section['size_memory'] ?? dynamic.postgresql['size_memory']) && memoryBytes !== undefined
-  const defaults = { ...DEFAULT_PARAMETERS, ...(isSized ? memoryParameters(memoryBytes) : {}) }
+  const sizesMemory =
+    parseBool(section['size_memory'] ?? dynamic.postgresql['size_memory']) && memoryBytes !== undefined
+  const defaults = { ...DEFAULT_PARAMETERS, ...(sizesMemory ? memoryParameters(memoryBytes) : {}) }
   return { ...withCitus, postgresql: postgresqlSection(section, dynamic.postgresql, defaults, withCitus) }
 }
 
@@ -50,8 +51,9 @@ function postgresqlSection(
 ): JsonObject {
   const dynamicParameters = parametersMapping(dynamic['parameters']) ?? {}
   const localParameters = Object.entries(parametersMapping(local['parameters']) ?? {})
-  const free = Object.fromEntries(localParameters.filter(([name]) => !isEnforced(name)))
-  const parameters = overlayParameters(overlayParameters(defaults, dynamicParameters), free)
+  // Parameters that must be the same on all members (`isEnforced`) cannot be set in the local file.
+  const overridable = Object.fromEntries(localParameters.filter(([name]) => !isEnforced(name)))
+  const parameters = overlayParameters(overlayParameters(defaults, dynamicParameters), overridable)
   const { use_slots: _, ...rest } = local
   const authentication = local['authentication']
   const copied = ['name', 'scope', 'retry_timeout', 'citus'].filter((key) => key in document)

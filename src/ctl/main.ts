@@ -1,3 +1,4 @@
+/* The entry point of `matriarchctl`. It handles signals, and gives the commands (program.ts) the real terminal, clock, DCS and connections. */
 import { constants, homedir } from 'node:os'
 import { basename } from 'node:path'
 import { VERSION } from '../cluster/version.ts'
@@ -39,6 +40,7 @@ function main(): void {
   // started. They have process groups of their own.
   for (const name of ['SIGTERM', 'SIGHUP'] as const)
     process.on(name, () => {
+      // A command that must first undo its work postpones the exit.
       if (tools.deferExit('other')) return
       tools.cleanUp()
       process.exit(128 + constants.signals[name])

@@ -6,7 +6,7 @@ import type { ClusterState } from '../diagnostics/status/state.ts'
 import type { Histories } from '../diagnostics/status/views/wal-series.ts'
 import type { Activity } from '../ports/activity.ts'
 
-/** What the page shows. */
+/** The whole state of the dashboard page. `change` replaces it, and the page is rendered again. */
 export interface Model {
   readonly state: ClusterState | null
   /** For how long the server has sent no cluster state. It is 0 while states arrive. */

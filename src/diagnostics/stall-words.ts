@@ -1,3 +1,4 @@
+/* The phrases for a stalled server: the cause of the stall, and what has blocked a failover. */
 import { type FailoverBlocker, STALL_CAUSES, type StallCause } from '../cluster/reports/progress.ts'
 import type { Json } from '../cluster/text/json.ts'
 

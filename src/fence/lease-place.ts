@@ -10,8 +10,8 @@ import type { Log } from '../ports/log.ts'
 const FOLDERS = ['/dev/shm', '/tmp']
 
 /**
- * The place of the lease file for a data directory. It is always the same, because a new agent has to find the file that the previous
- * agent's guard still watches.
+ * Chooses the path of the lease file, in which the agent renews its lease and which the lease guard (a separate process) watches. The path for a data
+ * directory is always the same, because a new agent has to find the file that the previous agent's guard still watches.
  */
 export class LeasePlace {
   readonly #name: string
@@ -49,6 +49,7 @@ export class LeasePlace {
     throw new Error(`no directory for the lease file: ${refusals.join('; ') || `no ${this.#folders.join(', no ')}`}`)
   }
 
+  /** Logs once that the usual folder could not be used, and why. */
   #logObstacle({ path, obstacle }: OwnPlace): void {
     if (obstacle === null || obstacle === this.#loggedObstacle) return
     this.#loggedObstacle = obstacle

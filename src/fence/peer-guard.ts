@@ -1,7 +1,7 @@
 /**
  * With fast failover, the replicas may delete the leader key soon after the primary's heartbeats end. So the primary holds a short peer lease from
- * them, and must stop taking writes when that lease ends, even if its agent hangs. This file is the agent's side of the guard process that enforces
- * it.
+ * them, and must stop taking writes when that lease ends, even if its agent hangs. A separate guard process (fence/guard.c) enforces that. This file
+ * is the agent's side: it writes the lease's deadline to a file that the guard watches, and the guard suspends PostgreSQL when that deadline passes.
  */
 import { type ChildProcess, spawn } from 'node:child_process'
 import { fstatSync, writeSync } from 'node:fs'
@@ -29,10 +29,11 @@ interface Binding {
   readonly offsetMs: number
   record: PeerRecord
   /**
-   * The record as it was last written. It is `null` if an earlier agent wrote it, or if it orders the guard to resume or kill the server. The
-   * lease is never extended then.
+   * The bytes of `record` as last written, which `extend` updates in place. It is `null` if an earlier agent wrote the record, or if it orders the
+   * guard to resume or kill the server. The lease is never extended then.
    */
   printed: DataView | null
+  /** The guard process that watches the deadline. */
   watcher: ChildProcess | null
   /** For each voter, the last process that this agent has started to renew the lease by queries to that voter's PostgreSQL (echoes.ts). */
   readonly echoes: (Echo | null)[]
@@ -42,16 +43,16 @@ interface Binding {
 
 const START_MS = 2000
 /** The offset and the size limit of the `LeaseTerms` in the file. They are stored as JSON, beyond the end of any release's binary records. */
-const TERMS = { at: 512, maxBytes: 128 * 1024 }
+const TERMS_AREA = { at: 512, maxBytes: 128 * 1024 }
 /** How far the agent's reading of the guard's clock may be behind. */
 const TICK_MS = 10
 /** The exit codes of fence/guard.c for "nothing to guard any more" and "the server was killed". */
 const GOOD_EXITS: readonly (number | null)[] = [0, 3]
 
 /**
- * Runs a second process of the guard program, which suspends the server when the peer lease of fast failover ends. Each time that fast failover is
- * armed, this process gets a new file, separate from the lease guard's. So a running lease guard of an earlier release is not affected, and the peer
- * lease stays enforced when a pause disarms the lease guard.
+ * The same guard program also enforces the lease of the leader lock, as the *lease guard*. The peer lease has its own process, and a new file each
+ * time that fast failover is armed. So a running lease guard of an earlier release is not affected, and the peer lease stays enforced when a pause
+ * disarms the lease guard.
  */
 export class PeerLeaseGuard implements PeerGuard {
   readonly #options: Options
@@ -71,9 +72,14 @@ export class PeerLeaseGuard implements PeerGuard {
     if (path === null || !file) return null
     const { buffer } = await file.read(Buffer.alloc(RECORD_BYTES), 0, RECORD_BYTES, 0)
     const record = parsePeerRecord(buffer)
-    if (record && record.deadlineMs !== 0 && this.#isCurrent(record)) {
+    if (record && record.deadlineMs !== 0 && this.#isRunningPostmaster(record)) {
       this.#binding = { path, file, offsetMs: 0, record, printed: null, watcher: null, echoes: [] }
-      const { buffer: text, bytesRead } = await file.read(Buffer.alloc(TERMS.maxBytes), 0, TERMS.maxBytes, TERMS.at)
+      const { buffer: text, bytesRead } = await file.read(
+        Buffer.alloc(TERMS_AREA.maxBytes),
+        0,
+        TERMS_AREA.maxBytes,
+        TERMS_AREA.at,
+      )
       return { terms: parseLeaseTerms(parseJson(text.toString('utf8', 0, bytesRead))) }
     }
     await file.close()
@@ -102,12 +108,12 @@ export class PeerLeaseGuard implements PeerGuard {
       }
       this.#binding = binding
       writeTerms(binding, terms)
-      write(binding, {})
-      binding.watcher = await this.#run(binding, 'ready')
+      writeRecord(binding, {})
+      binding.watcher = await this.#spawnGuard(binding, 'ready')
       return null
     } catch (error) {
       // The deadline is cleared, so that a guard that starts late finds nothing to do.
-      await this.#end({ deadlineMs: 0 }, false).catch(() => this.#discard())
+      await this.#orderAndUnbind({ deadlineMs: 0 }, false).catch(() => this.#discard())
       return errorText(error)
     }
   }
@@ -155,7 +161,7 @@ export class PeerLeaseGuard implements PeerGuard {
   isWatching(byPid = false): boolean {
     const binding = this.#binding
     if (binding?.watcher?.exitCode !== null || binding.watcher.signalCode !== null) return false
-    return (byPid && exists(binding.record.pid)) || this.#isCurrent(binding.record)
+    return (byPid && processExists(binding.record.pid)) || this.#isRunningPostmaster(binding.record)
   }
 
   hasExpired(): boolean {
@@ -167,24 +173,25 @@ export class PeerLeaseGuard implements PeerGuard {
   }
 
   unbind(): Promise<void> {
-    return this.#end({ deadlineMs: 0 }, this.hasExpired())
+    // The deadline 0 orders the guard to resume the server, and 1 to kill it.
+    return this.#orderAndUnbind({ deadlineMs: 0 }, this.hasExpired())
   }
 
   kill(): Promise<void> {
-    return this.#end({ deadlineMs: 1, killAfterMs: 0 }, true)
+    return this.#orderAndUnbind({ deadlineMs: 1, killAfterMs: 0 }, true)
   }
 
   /**
    * Writes an order to resume or kill the server, and then stops guarding it.
    * @param mustAct a new guard process carries out the order now, because the one that was watching may have died
    */
-  async #end(order: Partial<PeerRecord>, mustAct: boolean): Promise<void> {
+  async #orderAndUnbind(order: Partial<PeerRecord>, mustAct: boolean): Promise<void> {
     const binding = this.#binding
     if (!binding) return
-    write(binding, order)
+    writeRecord(binding, order)
     // If the order fails, a late acknowledgement of a heartbeat must not extend the lease, which would resume a server that is to be killed.
     binding.printed = null
-    if (mustAct) await this.#run(binding, 'exit')
+    if (mustAct) await this.#spawnGuard(binding, 'exit')
     await this.#discard()
   }
 
@@ -197,7 +204,7 @@ export class PeerLeaseGuard implements PeerGuard {
     await rm(binding.path, { force: true })
   }
 
-  #isCurrent({ pid, startTicks }: PeerRecord): boolean {
+  #isRunningPostmaster({ pid, startTicks }: PeerRecord): boolean {
     const server = this.#deps.postmaster()
     return server?.pid === pid && server.startTicks === startTicks
   }
@@ -206,8 +213,11 @@ export class PeerLeaseGuard implements PeerGuard {
     return `${await this.#options.file()}.peer`
   }
 
-  /** The guard gets the file as its standard input, because its name may have been removed, as by systemd's RemoveIPC. */
-  #run(binding: Binding, until: 'ready' | 'exit'): Promise<ChildProcess> {
+  /**
+   * Starts a guard process, and waits until it is ready or has exited. It gets the file as its standard input, because its name may have been
+   * removed, as by systemd's RemoveIPC.
+   */
+  #spawnGuard(binding: Binding, until: 'ready' | 'exit'): Promise<ChildProcess> {
     const { program } = this.#options
     const { file } = binding
     const child = spawn(program, ['--peer'], { detached: true, stdio: [file.fd, 'pipe', 'inherit'], env: {}, cwd: '/' })
@@ -238,7 +248,7 @@ function deadlineOf({ record: { deadlineMs }, file }: Binding): number {
   return deadlineMs <= 1 ? deadlineMs : Math.max(deadlineMs, echoedUntil(file.fd))
 }
 
-function exists(pid: number): boolean {
+function processExists(pid: number): boolean {
   try {
     return process.kill(pid, 0)
   } catch {
@@ -247,7 +257,7 @@ function exists(pid: number): boolean {
 }
 
 /** The write is synchronous, because the file is in memory and the thread pool may be waiting for a disk. */
-function write(binding: Binding, changes: Partial<PeerRecord>): void {
+function writeRecord(binding: Binding, changes: Partial<PeerRecord>): void {
   const record = { ...binding.record, ...changes }
   const bytes = printPeerRecord(record)
   writeSync(binding.file.fd, bytes, 0, RECORD_BYTES, 0)
@@ -258,7 +268,7 @@ function write(binding: Binding, changes: Partial<PeerRecord>): void {
 /** The JSON is padded with spaces to the length of the previous one, so that one write replaces it and a killed agent leaves no mixture of both. */
 function writeTerms({ file }: Binding, terms: LeaseTerms): void {
   const text = printJson(terms)
-  const padded = Buffer.alloc(Math.max(Buffer.byteLength(text), fstatSync(file.fd).size - TERMS.at), ' ')
+  const padded = Buffer.alloc(Math.max(Buffer.byteLength(text), fstatSync(file.fd).size - TERMS_AREA.at), ' ')
   padded.write(text)
-  writeSync(file.fd, padded, 0, padded.length, TERMS.at)
+  writeSync(file.fd, padded, 0, padded.length, TERMS_AREA.at)
 }

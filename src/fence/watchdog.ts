@@ -37,12 +37,12 @@ export interface WatchdogTiming {
  * @param termMs how much of `ttl` the DCS grants
  */
 export function watchdogTiming({ ttl, safetyMargin, loopWait }: WatchdogSettings, termMs = Infinity): WatchdogTiming {
-  const term = Math.min(ttl, Math.floor(termMs / 1000))
-  const timeout = safetyMargin === -1 ? Math.floor(term / 2) : term - safetyMargin
+  const granted = Math.min(ttl, Math.floor(termMs / 1000))
+  const timeout = safetyMargin === -1 ? Math.floor(granted / 2) : granted - safetyMargin
   return { timeout, slack: timeout - loopWait }
 }
 
-interface Open {
+interface ArmedDevice {
   readonly device: WatchdogDevice
   readonly path: string
   readonly driver: WatchdogConfig['driver']
@@ -53,15 +53,16 @@ interface Open {
 }
 
 /**
- * A device that resets the whole host unless the agent feeds it. The agent does so right after each confirmed renewal of the lock, and
- * never otherwise. The calls run one after the other, because a keepalive after the magic close character would keep the device armed.
+ * The kernel's watchdog resets the whole host unless the agent feeds it, so a primary whose agent hangs is gone before another member can take the
+ * lock. The agent feeds it right after each confirmed renewal of the lock, and never otherwise. The calls run one after the other, because a
+ * keepalive after the magic close character, which disarms the device, would keep it armed.
  */
 export class Watchdog implements Fence {
   readonly #deps: WatchdogDeps
-  #open: Open | null = null
-  #last: Promise<unknown> = Promise.resolve()
+  #armed: ArmedDevice | null = null
+  #lastCall: Promise<unknown> = Promise.resolve()
   /** How much of `ttl` the DCS has granted for the lease, which may be less than was configured. */
-  #termMs = Infinity
+  #grantedTtlMs = Infinity
   /** When the device was last fed, and the timeout that it has confirmed, in seconds. */
   #fedAt: Instant = LONG_AGO
   #timeout = 0
@@ -80,29 +81,30 @@ export class Watchdog implements Fence {
   }
 
   get isRunning(): boolean {
-    return this.#open !== null
+    return this.#armed !== null
   }
 
   get firesAt(): Instant | null {
-    return this.#open ? later(this.#fedAt, this.#timeout * 1000) : null
+    return this.#armed ? later(this.#fedAt, this.#timeout * 1000) : null
   }
 
   get isRequired(): boolean {
     return this.#deps.settings().mode === 'required'
   }
 
+  /** Whether this member may lead as far as the watchdog is concerned: none is required, or it could be armed. */
   get isHealthy(): boolean {
     const settings = this.#deps.settings()
     if (settings.mode !== 'required') return true
-    if (!this.isSupported || watchdogTiming(settings, this.#termMs).slack < 0) return false
+    if (!this.isSupported || watchdogTiming(settings, this.#grantedTtlMs).slack < 0) return false
     return (this.#deps.isWritable ?? isWritable)(settings.device)
   }
 
-  /** @returns false only where the configuration requires a watchdog */
+  /** Arms the watchdog, so that it fires by `leaseEnd`. @returns false only if that fails and the configuration requires a watchdog */
   activate(leaseEnd?: Instant, termMs = Infinity): Promise<boolean> {
-    return this.#inOrder(async () => {
-      this.#termMs = termMs
-      if (this.#open) return true
+    return this.#serialized(async () => {
+      this.#grantedTtlMs = termMs
+      if (this.#armed) return true
       const settings = this.#deps.settings()
       if (settings.mode === 'off') return true
       const reason = await this.#start(settings)
@@ -116,12 +118,12 @@ export class Watchdog implements Fence {
     })
   }
 
-  keepAlive(leaseEnd?: Instant, termMs = this.#termMs): Promise<void> {
-    return this.#inOrder(async () => {
-      this.#termMs = termMs
-      if (!this.#open) return
+  keepAlive(leaseEnd?: Instant, termMs = this.#grantedTtlMs): Promise<void> {
+    return this.#serialized(async () => {
+      this.#grantedTtlMs = termMs
+      if (!this.#armed) return
       try {
-        await this.#open.device.keepAlive()
+        await this.#armed.device.keepAlive()
         this.#fedAt = this.#deps.now()
         this.#loggedFailure = null
       } catch (error) {
@@ -133,7 +135,7 @@ export class Watchdog implements Fence {
   }
 
   disable(): Promise<void> {
-    return this.#inOrder(async () => {
+    return this.#serialized(async () => {
       if (this.#mayBeLeftArmed) await this.#takeOverIfLeftArmed()
       await this.#close()
     })
@@ -146,7 +148,7 @@ export class Watchdog implements Fence {
     const openDevice = this.#deps.driver(driver)
     if (mode === 'off' || !openDevice || !(await this.#deps.isLeftArmed?.(path))) return
     try {
-      this.#open = { device: await openDevice(path), path, driver, wanted: 0 }
+      this.#armed = { device: await openDevice(path), path, driver, wanted: 0 }
       this.#deps.log.info(`Disarming the watchdog ${path}, which an earlier agent left armed`)
     } catch (error) {
       this.#deps.log.warning(`The watchdog ${path} is armed, and this agent cannot disarm it: ${errorText(error)}`)
@@ -162,7 +164,7 @@ export class Watchdog implements Fence {
   async #start(settings: WatchdogSettings): Promise<string | null> {
     const openDevice = this.#deps.driver(settings.driver)
     if (!openDevice) return 'there are none on this platform'
-    const wanted = watchdogTiming(settings, this.#termMs)
+    const wanted = watchdogTiming(settings, this.#grantedTtlMs)
     if (wanted.slack < 0)
       return `its timeout of ${wanted.timeout} seconds (ttl ${settings.ttl}${this.#grantedText(settings)}, safety_margin ${settings.safetyMargin}) is less than loop_wait ${settings.loopWait}`
     let device: WatchdogDevice
@@ -174,7 +176,7 @@ export class Watchdog implements Fence {
       return errorText(error)
     }
     const reason = await this.#setTimeout(device, wanted.timeout, settings, 'activated')
-    this.#open = { device, path: settings.device, driver: settings.driver, wanted: wanted.timeout }
+    this.#armed = { device, path: settings.device, driver: settings.driver, wanted: wanted.timeout }
     // If the timeout could not be set, the device is closed, because an open device counts down and would reset the host.
     if (reason !== null) await this.#close()
     return reason
@@ -207,7 +209,7 @@ export class Watchdog implements Fence {
    * after a DCS answer that took longer than `safety_margin`, the usual timeout would outlast the lease.
    */
   async #fireBy(leaseEnd: Instant | undefined): Promise<void> {
-    const open = this.#open
+    const open = this.#armed
     if (!open || leaseEnd === undefined) return
     const left = Math.max(1, Math.floor(elapsedMs(this.#deps.now(), leaseEnd) / 1000))
     if (left >= open.wanted && !open.isShortened) return
@@ -225,7 +227,7 @@ export class Watchdog implements Fence {
 
   /** Applies another device, driver or timeout while the watchdog runs. */
   async #applyChanges(): Promise<void> {
-    const open = this.#open
+    const open = this.#armed
     const settings = this.#deps.settings()
     if (!open || settings.mode === 'off') return
     if (open.path !== settings.device || open.driver !== settings.driver) {
@@ -234,7 +236,7 @@ export class Watchdog implements Fence {
       if (reason !== null) this.#logFailure(`Could not activate watchdog ${settings.device}: ${reason}`, settings.mode)
       return
     }
-    const { timeout } = watchdogTiming(settings, this.#termMs)
+    const { timeout } = watchdogTiming(settings, this.#grantedTtlMs)
     if (timeout === open.wanted) return
     open.wanted = timeout
     const reason = await this.#setTimeout(open.device, timeout, settings, 'updated')
@@ -244,8 +246,8 @@ export class Watchdog implements Fence {
   }
 
   async #close(): Promise<void> {
-    const open = this.#open
-    this.#open = null
+    const open = this.#armed
+    this.#armed = null
     if (!open) return
     const { device } = open
     if (!device.canBeDisabled)
@@ -260,7 +262,7 @@ export class Watchdog implements Fence {
   }
 
   #grantedText({ ttl }: WatchdogSettings): string {
-    return this.#termMs < ttl * 1000 ? `, of which the DCS grants ${Math.floor(this.#termMs / 1000)}` : ''
+    return this.#grantedTtlMs < ttl * 1000 ? `, of which the DCS grants ${Math.floor(this.#grantedTtlMs / 1000)}` : ''
   }
 
   /** A watchdog that is not required may be missing, so its failure is logged only at the debug level. */
@@ -271,9 +273,9 @@ export class Watchdog implements Fence {
     else this.#deps.log.debug(text)
   }
 
-  #inOrder<T>(work: () => Promise<T>): Promise<T> {
-    const done = this.#last.then(work)
-    this.#last = done.catch(() => {})
+  #serialized<T>(work: () => Promise<T>): Promise<T> {
+    const done = this.#lastCall.then(work)
+    this.#lastCall = done.catch(() => {})
     return done
   }
 }

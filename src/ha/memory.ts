@@ -23,14 +23,20 @@ import type { SyncReadiness } from './state/sync-readiness.ts'
 
 /** What one agent carries from cycle to cycle. Each part is immutable, and exactly one file may replace it (memory.test.ts checks that). */
 export interface Memory {
+  /** The last read of the DCS, and how far it is trusted. */
   store: LastRead
   settings: ClusterSettings
   lease: OwnLease
+  /** How long this member has held the lock without being a primary. */
   idleness: Idleness
+  /** The stall detection's samples and verdicts. */
   progress: Progress
   position: OwnPosition
+  /** Whether the data may lack WAL that this member has confirmed. */
   wal: OwnWal
+  /** What this member has last published about itself. */
   report: OwnReport
+  /** The state of the present election. */
   freeLock: FreeLock
   /** What keeps this member from taking the free lock, or from being promoted. */
   wait: Wait | null
@@ -47,14 +53,19 @@ export interface Memory {
    * written.
    */
   checkpoint: { readonly timeline: Timeline; readonly state: 'running' | 'written' | 'announced' } | null
+  /** Whether the data have diverged from the leader's history, and how their repair stands. */
   divergence: Divergence
   rebuild: Rebuild
+  /** The check for a standby that cannot stream because its binaries were upgraded under it. */
   outdated: OutdatedServer
+  /** What is known of the partner site, the other cluster of a pair. */
   partner: Partner
   rejoinRefusal: RejoinRefusal | null
+  /** The consent by which a primary goes on without the DCS in failsafe mode. */
   failsafe: Consent
   scheduledRestart: ScheduledRestart | null
   sync: SyncReadiness
+  /** When each replication slot was last seen on the leader. */
   slotsSeen: SlotsSeen
   /** The member that this standby follows, while its server is not running. */
   stoppedUpstream: string | null

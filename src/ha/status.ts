@@ -1,7 +1,7 @@
 /**
  * When the primary is gone, the members still need to know how far its WAL went and which timelines were used. So the leader keeps that in the
- * `status` key, which outlives its session. A winner may be lost before its promotion ends, so the key must not lose what the last primary has left
- * there.
+ * `status` key, which outlives its session. The winner of an election may be lost before its promotion ends, so the key must not lose what the last
+ * primary has left there.
  */
 import { slotName } from '../cluster/connections/slot-name.ts'
 import type { SlotRecords } from '../cluster/keys/logical-slots.ts'
@@ -24,37 +24,38 @@ export type StatusScope = ServerScope &
   Pick<Cycle, 'name' | 'view' | 'settings' | 'clock' | 'dcs' | 'identity' | 'log' | 'slots'>
 
 /** How long a renewal of the lock may wait for the content of the `status` key, so that both can be sent to the DCS in one request. */
-const AT_ONCE_MS = 100
+const STATUS_WAIT_MS = 100
 
 /** The status to send with a renewal; `undefined`: this DCS cannot write both in one request, or PostgreSQL does not answer at once. */
 export async function statusForRenewal(c: StatusScope): Promise<Status | undefined> {
   if (!c.dcs.renewalTakesStatus) return undefined
   const end = new AbortController()
-  const late = c.clock.sleep(AT_ONCE_MS, end.signal).then(() => null)
+  const late = c.clock.sleep(STATUS_WAIT_MS, end.signal).then(() => null)
   const status = await Promise.race([currentStatus(c), late])
   end.abort()
   return status ?? undefined
 }
 
+/** Builds the key's content from the server's state; `null`: PostgreSQL does not answer. `hasHistory`: the `history` key was just updated. */
 async function currentStatus(c: StatusScope, hasHistory = false): Promise<Status | null> {
   const seen = await observation(c)
   if (!seen) return null
   const slots = c.settings.useSlots ? slotPositions(c, seen) : null
   const { shutdownLsn } = c.view.status
   const permanentOnly = c.settings.memberSlotsTtlMs <= 0
-  const isTooEarly = seen.inRecovery || (!hasHistory && lacksTimeline(c.view, seen))
+  const keepsOldPosition = seen.inRecovery || (!hasHistory && lacksTimeline(c.view, seen))
   return {
-    lastLsn: isTooEarly ? positionBefore(c, walPosition(seen)) : walPosition(seen),
+    lastLsn: keepsOldPosition ? positionBeforePromotion(c, walPosition(seen)) : walPosition(seen),
     // The old primary's shutdown position stays in the key, because the successor may still die before its promotion ends.
     ...(seen.inRecovery && !c.settings.standbyCluster && shutdownLsn !== undefined ? { shutdownLsn } : {}),
     slots: slots && permanentOnly ? onlyPermanent(c, slots) : slots,
     retainSlots: slots ? retainedSlots(c, Object.keys(slots)) : [],
     ...withSlotRecords(currentSlotRecords(c, seen)),
     ...usedTimelines(c, c.view.status, seen.timeline),
-    ...followed(followedTimeline(c, seen)),
+    ...followedTimelineField(followedTimeline(c, seen)),
     ...lastFailovers(c.view.status),
     // A winner that fails before its promotion ends has not moved the cluster to its site.
-    ...currentSite(seen.inRecovery && !c.settings.standbyCluster ? c.view.status.currentSite : c.identity().site),
+    ...currentSiteField(seen.inRecovery && !c.settings.standbyCluster ? c.view.status.currentSite : c.identity().site),
     ...lastLeader(c, seen),
   }
 }
@@ -72,12 +73,12 @@ export function currentSlotRecords(
  */
 function lastLeader(c: StatusScope, seen: Observation): Pick<Status, 'leader'> {
   const isPrimary = !seen.inRecovery || c.postgres.role === 'promoted'
-  const leader = isPrimary ? { ...asLastLeader(c, seen.inRecovery), ...backlog(c, seen) } : c.view.status.leader
+  const leader = isPrimary ? { ...asLastLeader(c, seen.inRecovery), ...archiveBacklog(c, seen) } : c.view.status.leader
   return leader && !c.settings.standbyCluster ? { leader } : {}
 }
 
 /** The oldest WAL segment that is not archived yet, so that a successor knows what the archive lacks. */
-function backlog({ view }: StatusScope, seen: Observation): Pick<LastLeader, 'unarchived'> {
+function archiveBacklog({ view }: StatusScope, seen: Observation): Pick<LastLeader, 'unarchived'> {
   if (seen.inRecovery || !seen.archiver?.isOn) return {}
   const now = { timeline: seen.timeline, lsn: walPosition(seen) }
   return { unarchived: oldestUnarchived(seen.archiver, now, view.status.leader?.unarchived) }
@@ -94,8 +95,8 @@ export function asLastLeader(
   const { connUrl, apiUrl, version: agentVersion } = identity()
   const leaseMs = Math.round(memory.lease.termMs || memory.settings.ttlMs)
   const renewal = dcs.losesSessions ? { renewal: Math.max(0, Math.round(memory.lease.until)) } : {}
-  const mayBeBound = memory.settings.peerLeaseMs !== null || (isStandby && view.status.leader?.hasPeerLease)
-  const peerLease = mayBeBound ? { hasPeerLease: true } : {}
+  const mayHavePeerLease = memory.settings.peerLeaseMs !== null || (isStandby && view.status.leader?.hasPeerLease)
+  const peerLease = mayHavePeerLease ? { hasPeerLease: true } : {}
   return { name, connUrl, apiUrl, agentVersion, paused: memory.settings.paused, leaseMs, ...peerLease, ...renewal }
 }
 
@@ -127,7 +128,7 @@ export async function publishHistory(c: StatusScope & Pick<Cycle, 'dataDirectory
  * Its own position may be on a timeline that the last primary had left. Used in an election, that could exclude a member that has the last
  * primary's commits, or allow one that lacks them. A standby leader publishes its own position, because its cluster has no primary.
  */
-function positionBefore({ view, settings }: Pick<Cycle, 'view' | 'settings'>, own: Lsn): Lsn {
+function positionBeforePromotion({ view, settings }: Pick<Cycle, 'view' | 'settings'>, own: Lsn): Lsn {
   const { lastLsn } = view.status
   return settings.standbyCluster || lastLsn === ZERO_LSN ? own : lastLsn
 }
@@ -162,7 +163,7 @@ function followedTimeline({ view, settings }: StatusScope, seen: Observation): T
   return seen.inRecovery || seen.timeline > (recorded ?? 0) ? recorded : undefined
 }
 
-function followed(followedTimeline: Timeline | undefined): Pick<Status, 'followedTimeline'> {
+function followedTimelineField(followedTimeline: Timeline | undefined): Pick<Status, 'followedTimeline'> {
   return followedTimeline === undefined ? {} : { followedTimeline }
 }
 
@@ -194,9 +195,9 @@ export async function writeLastLsn(
     retainSlots: known?.retainSlots ?? [],
     ...withSlotRecords(records ?? known?.logicalSlots),
     ...usedTimelines(ha, known ?? NO_STATUS, UNKNOWN_TIMELINE),
-    ...followed(known?.followedTimeline),
+    ...followedTimelineField(known?.followedTimeline),
     ...lastFailovers(known ?? NO_STATUS),
-    ...currentSite(known?.currentSite),
+    ...currentSiteField(known?.currentSite),
     ...(known?.leader ? { leader: { ...known.leader, ...(records && { hasRecordedSlots: true }) } } : {}),
   }
   const outcome = await inStore(ha, (budget) => ha.dcs.writeStatus(status, budget))
@@ -204,7 +205,7 @@ export async function writeLastLsn(
   return outcome.kind === 'done'
 }
 
-function currentSite(site: string | undefined): Pick<Status, 'currentSite'> {
+function currentSiteField(site: string | undefined): Pick<Status, 'currentSite'> {
   return site === undefined ? {} : { currentSite: site }
 }
 

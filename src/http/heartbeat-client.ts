@@ -28,7 +28,7 @@ type Options = Required<Pick<HttpClientOptions, 'tls' | 'credentials' | 'userAge
 
 interface Connection {
   readonly socket: Socket
-  /** The `apiUrl` of its server. */
+  /** The `apiUrl` of its server, by which an idle connection is found again. */
   readonly base: string
   /** Every request begins with this text, which ends before the value of Content-Length. */
   readonly head: string
@@ -49,7 +49,7 @@ export class HeartbeatClient {
   readonly #connections = new Set<Connection>()
   /** All connections can share this buffer, because each read is copied out of it at once. */
   readonly #buffer = Buffer.allocUnsafe(4096)
-  #material: Material | null = null
+  #tls: Material | null = null
 
   constructor(path: string, options: Options, clock: Clock) {
     this.#path = path
@@ -64,14 +64,14 @@ export class HeartbeatClient {
   post(base: string, body: string, { deadline, signal }: Budget): Promise<MemberReply> {
     const now = this.#clock.now()
     if (signal.aborted || deadline <= now)
-      return Promise.resolve(silent(signal.aborted ? failureReason(null, signal) : 'timed out'))
-    let kept: Connection | null = null
+      return Promise.resolve(noAnswer(signal.aborted ? failureReason(null, signal) : 'timed out'))
+    let idle: Connection | null = null
     for (const one of this.#connections) {
       if (one.expiresAt <= now) this.#drop(one, 'timed out')
-      else if (one.base === base && !one.settle) kept ??= one
+      else if (one.base === base && !one.settle) idle ??= one
     }
-    const connection = kept ?? this.#open(base)
-    if (typeof connection === 'string') return Promise.resolve(silent(connection))
+    const connection = idle ?? this.#open(base)
+    if (typeof connection === 'string') return Promise.resolve(noAnswer(connection))
     connection.expiresAt = deadline
     if (connection.signal !== signal) listenForAbort(connection, signal)
     const { socket, head } = connection
@@ -79,7 +79,7 @@ export class HeartbeatClient {
     return new Promise((resolve) => {
       connection.settle = resolve
       // The request holds the password, so it is sent only after the server's certificate has been checked.
-      if (kept) socket.write(request)
+      if (idle) socket.write(request)
       else socket.once('encrypted' in socket ? 'secureConnect' : 'connect', () => socket.write(request))
     })
   }
@@ -93,7 +93,7 @@ export class HeartbeatClient {
   #open(base: string): Connection | string {
     const url = URL.canParse(base) ? new URL(base) : null
     if (url?.protocol !== 'http:' && url?.protocol !== 'https:') return 'its REST address is not an HTTP URL'
-    const tls = url.protocol === 'https:' ? this.#currentMaterial() : null
+    const tls = url.protocol === 'https:' ? this.#currentTls() : null
     if (typeof tls === 'string') return tls
     const host = url.hostname.replaceAll(/^\[|\]$/g, '')
     const callback = (bytes: number): boolean => {
@@ -136,10 +136,10 @@ export class HeartbeatClient {
   }
 
   /** Reads the TLS files. Halfway through a certificate renewal the certificate does not fit the key, and then the former pair is used. */
-  #currentMaterial(): Material | string {
-    const fresh = materialOf(this.#options.tls(), this.#material)
-    if (typeof fresh !== 'string') this.#material = fresh
-    return this.#material ?? fresh
+  #currentTls(): Material | string {
+    const fresh = materialOf(this.#options.tls(), this.#tls)
+    if (typeof fresh !== 'string') this.#tls = fresh
+    return this.#tls ?? fresh
   }
 
   #head(host: string): string {
@@ -176,7 +176,7 @@ export class HeartbeatClient {
     this.#connections.delete(connection)
     connection.socket.destroy()
     connection.signal?.removeEventListener('abort', connection.cancel)
-    settle(connection, silent(reason))
+    settle(connection, noAnswer(reason))
   }
 }
 
@@ -192,6 +192,6 @@ function settle(connection: Connection, reply: MemberReply): void {
   connection.settle = null
 }
 
-function silent(reason: string): MemberReply {
+function noAnswer(reason: string): MemberReply {
   return { kind: 'silent', reason }
 }

@@ -6,7 +6,7 @@ import type { Variables } from './variables.ts'
 const CONNECTIONS = [100, 1000] as const
 const MB_PER_CONNECTION = 30
 
-/** The first dynamic configuration of a new cluster. */
+/** The dynamic configuration with which the container image bootstraps a new cluster. The keys of `added` replace these defaults. */
 export function firstSettings({ memoryMb }: ImageFacts, added: JsonObject): JsonObject {
   const [least, most] = CONNECTIONS
   return {

@@ -1,3 +1,6 @@
+/*
+ * The entry point of the image's callback that labels this member's pod with its role. The agent passes the action, the role and the cluster's name.
+ */
 import { errorText } from '../cluster/text/error-text.ts'
 import { systemClock } from '../system/clock.ts'
 import { labelPod } from './label-pod.ts'

@@ -18,7 +18,7 @@ export interface ApiServer {
 
 export type Environment = Readonly<Record<string, string | undefined>>
 
-const ACCOUNT = '/var/run/secrets/kubernetes.io/serviceaccount'
+const SERVICE_ACCOUNT_DIR = '/var/run/secrets/kubernetes.io/serviceaccount'
 /** This is Patroni's default. Matriarch uses it only for a kubeconfig without a current context. */
 const FALLBACK_CONTEXT = 'kind-kind'
 
@@ -33,14 +33,14 @@ export function readApiServer(
 ): ApiServer | string {
   const [host, port] = [environment['KUBERNETES_SERVICE_HOST'], environment['KUBERNETES_SERVICE_PORT']]
   try {
-    const token = host && port ? readIfThere(`${ACCOUNT}/token`).trim() : ''
-    const ca = token === '' ? '' : readIfThere(cacert ?? `${ACCOUNT}/ca.crt`)
+    const token = host && port ? readIfThere(`${SERVICE_ACCOUNT_DIR}/token`).trim() : ''
+    const ca = token === '' ? '' : readIfThere(cacert ?? `${SERVICE_ACCOUNT_DIR}/ca.crt`)
     if (host && token !== '' && ca !== '') {
       const url = `https://${host.includes(':') ? `[${host}]` : host}:${port}`
       return { url, authorization: `Bearer ${token}`, tls: { ca, rejectUnauthorized: true } }
     }
-    const listed = environment['KUBECONFIG'] || resolve(environment['HOME'] ?? homeDirectory(), '.kube/config')
-    return fromKubeconfig(listed, context)
+    const pathList = environment['KUBECONFIG'] || resolve(environment['HOME'] ?? homeDirectory(), '.kube/config')
+    return fromKubeconfig(pathList, context)
   } catch (error) {
     return errorText(error)
   }
@@ -49,8 +49,8 @@ export function readApiServer(
 const FILE_KEYS = ['certificate-authority', 'client-certificate', 'client-key', 'tokenFile']
 
 /** Merges the files of KUBECONFIG as kubectl does: missing ones are skipped, and the first entry with a name wins. */
-function readKubeconfigs(listed: string): JsonObject {
-  const paths = listed.split(delimiter).filter(Boolean)
+function readKubeconfigs(pathList: string): JsonObject {
+  const paths = pathList.split(delimiter).filter(Boolean)
   const present = paths.filter((path) => existsSync(path))
   const files = (present.length > 0 ? present : paths).map((path) => {
     const parsed = parseYaml(read(path).toString('utf8'))
@@ -61,7 +61,7 @@ function readKubeconfigs(listed: string): JsonObject {
     files.flatMap(({ path, document }) => {
       const list = document[`${key}s`]
       return (Array.isArray(list) ? list : []).filter(isObject).map((entry) => {
-        const section = part(entry, key)
+        const section = sectionOf(entry, key)
         const absolute = FILE_KEYS.filter((one) => isTruthy(section?.[one])).map(
           (one) => [one, resolve(dirname(path), textForm(section?.[one]))] as const,
         )
@@ -84,10 +84,10 @@ function readKubeconfigs(listed: string): JsonObject {
 function fromKubeconfig(path: string, wanted: string | null): ApiServer {
   const document = readKubeconfigs(path)
   const name = wanted ?? textForm(document['current-context'])
-  const context = part(named(document['contexts'], name), 'context')
+  const context = sectionOf(entryNamed(document['contexts'], name), 'context')
   if (!context) throw new Error(`${path} has no context '${name}'`)
-  const cluster = part(named(document['clusters'], textForm(context['cluster'])), 'cluster')
-  const user = part(named(document['users'], textForm(context['user'])), 'user') ?? {}
+  const cluster = sectionOf(entryNamed(document['clusters'], textForm(context['cluster'])), 'cluster')
+  const user = sectionOf(entryNamed(document['users'], textForm(context['user'])), 'user') ?? {}
   const server = textForm(cluster?.['server']).replace(/\/+$/, '')
   if (!cluster || !/^https?:\/\/[^/]+$/.test(server)) {
     throw new Error(`${path}: the cluster of context '${name}' has no server of the form https://host[:port]`)
@@ -125,12 +125,12 @@ function authorizationOf(user: JsonObject): string | null {
   return `Basic ${Buffer.from(pair, 'utf8').toString('base64')}`
 }
 
-function named(list: Json | undefined, name: string): JsonObject | null {
+function entryNamed(list: Json | undefined, name: string): JsonObject | null {
   const items: readonly Json[] = Array.isArray(list) ? (list as readonly Json[]) : []
   return items.find((item): item is JsonObject => isObject(item) && item['name'] === name) ?? null
 }
 
-function part(entry: JsonObject | null, key: string): JsonObject | null {
+function sectionOf(entry: JsonObject | null, key: string): JsonObject | null {
   const value = entry?.[key]
   return isObject(value) ? value : null
 }

@@ -2,9 +2,9 @@
  * An observer (`matriarch observe`) runs beside Patroni, and exchanges heartbeats with the leader's observer as fast failover would. This file
  * records what one observer measures: the silences between heartbeats, and each change of leader.
  *
- * In doubt, every figure is the one that is less favourable to Matriarch. The head start that Matriarch would
- * have had in a failover runs from the last heartbeat that arrived to the last read that still showed the old leader lock. A silence between two
- * heartbeats includes the time in which this observer itself was stalled.
+ * An uncertain figure is resolved against Matriarch. So the time that it would have saved in a failover (its *head start*) counts only from the last
+ * heartbeat that arrived to the last read that still showed the old leader lock. And a silence between two heartbeats includes the time in which this
+ * observer itself was stalled.
  */
 import { pending } from '../cluster/keys/failover-request.ts'
 import { type ClusterView, lockOwner } from '../cluster/keys/view.ts'
@@ -53,7 +53,7 @@ export type Measured = {
 }
 
 export interface Heartbeat {
-  /** This changes when the sender restarts. */
+  /** Identifies the sender's process, so that its restart is not measured as a silence. */
   readonly run: string
   /** For how long no postmaster has listened on the sender's host, or `null` if one does. */
   readonly serverDownMs: number | null
@@ -62,9 +62,10 @@ export interface Heartbeat {
 type Ending = Pick<LeaderChange, 'cause' | 'headStartMs'>
 
 /** One member's time as leader, until another takes the lock. */
-interface Term {
+interface LeaderTerm {
   readonly leader: string
   lockSeenAt: Instant
+  /** A switchover or failover request was due. */
   isRequested: boolean
   /** The last heartbeat from this leader's observer. */
   beat: { readonly at: Instant; readonly run: string } | null
@@ -81,7 +82,7 @@ export class Recorder {
   readonly #startedAt: Instant
   readonly #silences = new Silences()
   readonly #changes: (Omit<LeaderChange, 'agoMs'> & { readonly at: Instant })[] = []
-  #term: Term | null = null
+  #term: LeaderTerm | null = null
   #readAt: Instant
   #leadingMs = 0
   #dcsGapMs = 0
@@ -106,11 +107,11 @@ export class Recorder {
     const owner = lockOwner(view)
     const term = this.#term
     if (term?.leader === owner) {
-      Object.assign(term, { lockSeenAt: at, isRequested: isDue(view, wallMs), ending: null })
+      Object.assign(term, { lockSeenAt: at, isRequested: isRequestDue(view, wallMs), ending: null })
       return
     }
     if (term) {
-      term.isRequested ||= isDue(view, wallMs)
+      term.isRequested ||= isRequestDue(view, wallMs)
       term.ending ??= endingOf(term, settings, at)
     }
     if (owner === null) return
@@ -148,28 +149,29 @@ export class Recorder {
   }
 }
 
-function isDue(view: ClusterView, wallMs: number): boolean {
+function isRequestDue(view: ClusterView, wallMs: number): boolean {
   const request = pending(view.failover)
   const scheduled = request?.scheduledAt ? parseTimestamp(request.scheduledAt) : null
   return request !== null && ((scheduled && epochMs(scheduled)) ?? 0) <= wallMs
 }
 
-function endingOf(term: Term, settings: ClusterSettings, now: Instant): Ending {
+/** Judges why a leader has lost the lock, and how much sooner an agent would have failed over. */
+function endingOf(term: LeaderTerm, settings: ClusterSettings, now: Instant): Ending {
   const { beat, down, lockSeenAt } = term
-  const claimed = (cause: Cause, ms: number | null): Ending => ({ cause, headStartMs: settings.paused ? null : ms })
+  const verdict = (cause: Cause, ms: number | null): Ending => ({ cause, headStartMs: settings.paused ? null : ms })
   const silentMs = beat && !term.hasObserverEnded ? elapsedMs(beat.at, lockSeenAt) : Number.POSITIVE_INFINITY
   // The lock of a lost host expires after `ttl`, or somewhat later if the DCS servers elect a leader of their own meanwhile. So a silence of up to
   // twice `ttl` counts as a lost host.
-  if (silentMs > STOPPED_MS && silentMs <= 2 * settings.ttlMs) return claimed('silent', silentMs)
-  if (term.isRequested) return claimed('requested', null)
-  if (silentMs > STOPPED_MS || elapsedMs(lockSeenAt, now) > DCS_GAP_MS) return claimed('unobserved', null)
-  if (!down || elapsedMs(down.seenAt, lockSeenAt) > STOPPED_MS) return claimed('other', null)
+  if (silentMs > STOPPED_MS && silentMs <= 2 * settings.ttlMs) return verdict('silent', silentMs)
+  if (term.isRequested) return verdict('requested', null)
+  if (silentMs > STOPPED_MS || elapsedMs(lockSeenAt, now) > DCS_GAP_MS) return verdict('unobserved', null)
+  if (!down || elapsedMs(down.seenAt, lockSeenAt) > STOPPED_MS) return verdict('other', null)
   const downMs = Math.max(0, elapsedMs(down.since, lockSeenAt))
   // An agent would fail over sooner only with `primary_start_timeout` 0. Otherwise it restarts the server, as Patroni does. No gain is claimed
   // either if the lock outlasted the crash by more than a cycle: Patroni was not working then, and whatever stopped it might have stopped an
   // agent too.
   const isGain = settings.primaryStartTimeoutMs === 0 && downMs <= settings.loopWaitMs + DCS_GAP_MS
-  return claimed('server_ended', isGain ? downMs : null)
+  return verdict('server_ended', isGain ? downMs : null)
 }
 
 /** @returns `null` if the document is not an observer's */

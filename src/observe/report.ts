@@ -22,7 +22,10 @@ export type Testimony = Measured & {
   readonly migration: readonly string[]
   /** Why fast failover could not be used while this member leads. */
   readonly obstacle: string | null
-  /** It is `null` if the observer has not checked yet, or is of an earlier release. */
+  /**
+   * Faults that would show only at the first start of an agent, or at a change of leader. It is `null` if the observer has not checked yet, or is of
+   * an earlier release.
+   */
   readonly latent_faults: readonly LatentFault[] | null
 }
 
@@ -91,8 +94,10 @@ export type Report = {
   }
 }
 
-type Heard = readonly (readonly [member: string, said: Testimony])[]
-type Witnessed = LeaderChange & { readonly member: string }
+/** The observers that have answered. */
+type Answers = readonly (readonly [member: string, measured: Testimony])[]
+/** A change of leader, with the member whose observer has recorded it. */
+type ObservedChange = LeaderChange & { readonly member: string }
 
 const NOT_CHECKED: LatentFault = {
   code: 'not_checked',
@@ -106,51 +111,53 @@ const seconds = (ms: number): number => Math.round(Math.max(0, ms) / 100) / 10
 export function reportOf(facts: ReportFacts): Report {
   const { scope, teller, wallMs, cluster } = facts
   const all = [...facts.observers].sort(([a], [b]) => (a < b ? -1 : 1))
-  const heard: Heard = all.flatMap(([member, said]) => (typeof said === 'string' ? [] : [[member, said] as const]))
-  const moment = (agoMs: number): string => new Date(wallMs - agoMs).toISOString()
-  const silences = heard
-    .flatMap(([member, said]) => said.silences.map((one) => ({ ...one, member })))
+  const answers: Answers = all.flatMap(([member, measured]) =>
+    typeof measured === 'string' ? [] : [[member, measured] as const],
+  )
+  const isoTimeAgo = (agoMs: number): string => new Date(wallMs - agoMs).toISOString()
+  const silences = answers
+    .flatMap(([member, measured]) => measured.silences.map((one) => ({ ...one, member })))
     .sort((a, b) => b.ms - a.ms)
     .slice(0, SILENCES_SHOWN)
   const safeMs = silences[0] ? smallestSafeTimeoutMs(silences[0].ms) : null
   const wantedMs = Math.max(safeMs ?? 0, 1000 * SETTINGS.fast_failover_timeout.read(peerLeaseTimeout(facts.dynamic)))
   const obstacles = [
-    ...heard.flatMap(([member, { obstacle }]) => (obstacle === null ? [] : [`${member}: ${obstacle}`])),
+    ...answers.flatMap(([member, { obstacle }]) => (obstacle === null ? [] : [`${member}: ${obstacle}`])),
     ...(silences[0] && safeMs === null ? ['no permitted timeout is safe'] : []),
   ]
   const timeoutMs = obstacles.length === 0 ? wantedMs : null
   return {
     scope,
-    at: moment(0),
+    at: isoTimeAgo(0),
     reported_by: teller,
-    observers: heard.map(([member, said]) => ({
+    observers: answers.map(([member, measured]) => ({
       member,
-      running_seconds: seconds(said.runningMs),
-      leader_seconds: seconds(said.leadingMs),
-      heartbeat_seconds: seconds(said.heartbeatMs),
-      heartbeat_gap_seconds: seconds(said.runningMs - said.leadingMs - said.heartbeatMs),
-      dcs_gap_seconds: seconds(said.dcsGapMs),
-      problems: said.troubles,
+      running_seconds: seconds(measured.runningMs),
+      leader_seconds: seconds(measured.leadingMs),
+      heartbeat_seconds: seconds(measured.heartbeatMs),
+      heartbeat_gap_seconds: seconds(measured.runningMs - measured.leadingMs - measured.heartbeatMs),
+      dcs_gap_seconds: seconds(measured.dcsGapMs),
+      problems: measured.troubles,
     })),
     missing_observers: all.flatMap(([member, reason]) => (typeof reason === 'string' ? [{ member, reason }] : [])),
     heartbeat_silences: {
-      observed_seconds: seconds(Math.max(0, ...heard.map(([, said]) => said.heartbeatMs))),
+      observed_seconds: seconds(Math.max(0, ...answers.map(([, measured]) => measured.heartbeatMs))),
       longest: silences.map(({ ms, agoMs, member }) => ({
         seconds: Math.ceil(ms) / 1000,
-        ended_at: moment(agoMs),
+        ended_at: isoTimeAgo(agoMs),
         seen_by: member,
       })),
       smallest_safe_timeout: safeMs && safeMs / 1000,
     },
     fast_failover: { assumed_timeout: timeoutMs && timeoutMs / 1000, obstacles },
-    leader_changes: sameChanges(heard).map((witnesses) => {
-      const change = witnesses.toSorted(smallestClaimFirst)[0] as Witnessed
+    leader_changes: groupSameChanges(answers).map((records) => {
+      const change = records.toSorted(smallestClaimFirst)[0] as ObservedChange
       return {
-        at: moment(change.agoMs),
+        at: isoTimeAgo(change.agoMs),
         from: change.from,
         to: change.to,
         cause: change.cause,
-        seen_by: witnesses.map(({ member }) => member).sort(),
+        seen_by: records.map(({ member }) => member).sort(),
         detected_sooner_seconds: soonerSeconds(change, timeoutMs),
       }
     }),
@@ -158,35 +165,42 @@ export function reportOf(facts: ReportFacts): Report {
       blockers: cluster ? faultsIn(cluster, 'matriarch') : ['unknown: the DCS does not answer'],
       differences: cluster ? differences(cluster.members) : [],
       risks: sharedFaults(
-        all.map(([member, said]) => [member, (typeof said === 'string' ? null : said.latent_faults) ?? [NOT_CHECKED]]),
+        all.map(([member, measured]) => [
+          member,
+          (typeof measured === 'string' ? null : measured.latent_faults) ?? [NOT_CHECKED],
+        ]),
       ).map(({ code, text, todo, members }) => ({ code, text, remedy: todo, members })),
-      changes: [...new Set(heard.flatMap(([, said]) => said.migration))].map((text) => ({
+      changes: [...new Set(answers.flatMap(([, measured]) => measured.migration))].map((text) => ({
         text,
-        members: heard.filter(([, said]) => said.migration.includes(text)).map(([member]) => member),
+        members: answers.filter(([, measured]) => measured.migration.includes(text)).map(([member]) => member),
       })),
     },
   }
 }
 
 /** Groups the observers' records of the same change of leader, oldest first. */
-function sameChanges(heard: Heard): readonly (readonly Witnessed[])[] {
-  const groups: Witnessed[][] = []
-  const all = heard.flatMap(([member, { changes }]) => changes.map((one) => ({ ...one, member })))
+function groupSameChanges(answers: Answers): readonly (readonly ObservedChange[])[] {
+  const groups: ObservedChange[][] = []
+  const all = answers.flatMap(([member, { changes }]) => changes.map((one) => ({ ...one, member })))
   for (const one of all.sort((a, b) => b.agoMs - a.agoMs)) {
-    const isSame = ({ from, to, agoMs, member }: Witnessed): boolean =>
+    const isSame = ({ from, to, agoMs, member }: ObservedChange): boolean =>
       from === one.from && to === one.to && member !== one.member && agoMs - one.agoMs < SAME_CHANGE_MS
-    const group = groups.findLast((witnesses) => witnesses.every(isSame))
+    const group = groups.findLast((records) => records.every(isSame))
     if (group) group.push(one)
     else groups.push([one])
   }
   return groups
 }
 
-function smallestClaimFirst(a: Witnessed, b: Witnessed): number {
+/** If observers disagree on a change, the report takes the cause that comes first in `CAUSES`, and then the least gain over Patroni. */
+function smallestClaimFirst(a: ObservedChange, b: ObservedChange): number {
   return CAUSES.indexOf(a.cause) - CAUSES.indexOf(b.cause) || (a.headStartMs ?? -1) - (b.headStartMs ?? -1)
 }
 
-/** An agent notices the end of its postmaster at once, and a silent leader after the timeout. */
+/**
+ * How much sooner than Patroni an agent would have detected the failure. `headStartMs` is the gain for an agent that notices it at once, as it does
+ * the end of its postmaster. A silent leader is noticed only after the timeout.
+ */
 function soonerSeconds({ cause, headStartMs }: LeaderChange, timeoutMs: number | null): number | null {
   const neededMs = cause === 'silent' ? timeoutMs : 0
   if (headStartMs === null || neededMs === null) return null

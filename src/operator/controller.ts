@@ -43,19 +43,20 @@ const CLUSTERS = { apiVersion: API_VERSION, kind: 'postgresql' } as const
 const PODS = { apiVersion: 'v1', kind: 'Pod' } as const
 const SECRETS = { apiVersion: 'v1', kind: 'Secret', isMetadataOnly: true } as const
 const NODES = { apiVersion: 'v1', kind: 'Node' } as const
-const CONTROLLER = 'acid.zalan.do/controller'
+const CONTROLLER_ANNOTATION = 'acid.zalan.do/controller'
 const LIST_MS = 30_000
-const PAUSE_MS = 2000
+const RETRY_MS = 2000
 /** The request that deletes a pooler pod on a silent node has this short timeout, because a late deletion could hit a node that is back. */
 const DELETE_MS = 5000
 /** Without this pause, a watch that ends at once would make the operator list everything in a tight loop. */
-const ROUND_MS = 1000
+const RELIST_MS = 1000
 /** A kind is polled at this interval if the installation's RBAC is older than the operator and forbids the watch. */
-const ROUND_MAX_MS = 60_000
+const FORBIDDEN_POLL_MS = 60_000
 
 /**
- * Reconciles a cluster when its manifest or one of its pods changes, when a node is drained or stops answering, and periodically. The controller
- * keeps nothing that the API server does not have, so it can be killed at any moment. The agents go on without it, even for days.
+ * Reconciles a cluster when its manifest or one of its pods changes, when a node is drained or stops answering, and periodically. It watches those
+ * objects and queues the cluster in a `Lane`, which is its priority: `urgent`, `progress` or `routine`. The controller keeps nothing that the API
+ * server does not have, so it can be killed at any moment. The agents go on without it, even for days.
  */
 export class Controller {
   readonly #deps: Deps
@@ -193,60 +194,64 @@ export class Controller {
   }
 
   /**
-   * Passes each object of a kind to `tell`, and then each change. Whenever the watch ends, it lists the objects again.
-   * @param beforeList gets each new list before `tell` does, so that the caller can drop what was deleted between two watches
+   * Passes each object of a kind to `onObject`, and then each change. Whenever the watch ends, it lists the objects again.
+   * @param beforeList gets each new list before `onObject` does, so that the caller can drop what was deleted between two watches
    */
   async #listAndWatch(
     kind: WatchedKind,
     namespace: string,
     selector: Readonly<Record<string, string>>,
-    tell: (object: JsonObject, isGone: boolean) => void,
+    onObject: (object: JsonObject, isGone: boolean) => void,
     signal: AbortSignal,
     beforeList?: (all: readonly JsonObject[]) => void,
   ): Promise<void> {
     const { api, clock, log } = this.#deps
-    let complaint = ''
-    let roundMs = ROUND_MS
+    let loggedReason = ''
+    let relistMs = RELIST_MS
     // This is a separate function, so that the listed objects can be garbage-collected while the watch lasts.
-    const tellAll = async (): Promise<{ readonly revision: string } | ApiFailure> => {
+    const listAll = async (): Promise<{ readonly revision: string } | ApiFailure> => {
       const listed = await api.listOrFailure(kind, namespace, selector, budgetOf(clock, LIST_MS, signal))
       if ('reason' in listed) return listed
       beforeList?.(listed.items)
-      for (const item of listed.items) tell({ ...kind, ...item }, false)
+      for (const item of listed.items) onObject({ ...kind, ...item }, false)
       return { revision: listed.revision }
     }
     while (!signal.aborted) {
-      const listed = await tellAll()
+      const listed = await listAll()
       if ('reason' in listed) {
         const { reason } = listed
-        if (reason !== complaint && !signal.aborted) log.warning(`${kind.kind}s cannot be listed: ${reason}`)
-        complaint = reason
+        if (reason !== loggedReason && !signal.aborted) log.warning(`${kind.kind}s cannot be listed: ${reason}`)
+        loggedReason = reason
         const isLeftOut = isLeftOutOfInstallation(kind, listed)
         if (!isLeftOut && !signal.aborted) this.#deps.vitals.noteListFailure(kind.kind)
-        await clock.sleep(isLeftOut ? ROUND_MAX_MS : PAUSE_MS, signal)
+        await clock.sleep(isLeftOut ? FORBIDDEN_POLL_MS : RETRY_MS, signal)
         continue
       }
-      complaint = ''
+      loggedReason = ''
       // A drain may have evicted the previous operator and still be waiting. Nodes, pods and manifests are listed in any order, so the cordoned
       // nodes are checked again after each list.
       if (!kind.isMetadataOnly) this.#queueClustersOnNodes(this.#cordoned)
-      const end = await api.watch(kind, { namespace, selector, revision: listed.revision }, tell, signal).catch(String)
+      const end = await api
+        .watch(kind, { namespace, selector, revision: listed.revision }, onObject, signal)
+        .catch(String)
       const isRefused = end.endsWith('status 403')
-      if (isRefused && roundMs === ROUND_MS) log.warning(`${kind.kind}s are polled: the operator's RBAC lacks "watch"`)
-      roundMs = isRefused ? ROUND_MAX_MS : ROUND_MS
-      await clock.sleep(roundMs, signal)
+      if (isRefused && relistMs === RELIST_MS)
+        log.warning(`${kind.kind}s are polled: the operator's RBAC lacks "watch"`)
+      relistMs = isRefused ? FORBIDDEN_POLL_MS : RELIST_MS
+      await clock.sleep(relistMs, signal)
     }
   }
 
   #onManifest(object: JsonObject, isGone: boolean): void {
     const reference = { ...CLUSTERS, ...namesOf(object) }
     const key = keyOf(reference)
-    const isLost = isGone || textAt(object, 'metadata', 'annotations', CONTROLLER) !== this.#deps.controllerId
-    this.#backups.noticeCluster(object, isLost)
-    this.#databases.noticeCluster(object, isLost)
-    this.#deps.vitals.noteCluster(object, isLost)
+    const isUnmanaged =
+      isGone || textAt(object, 'metadata', 'annotations', CONTROLLER_ANNOTATION) !== this.#deps.controllerId
+    this.#backups.noticeCluster(object, isUnmanaged)
+    this.#databases.noticeCluster(object, isUnmanaged)
+    this.#deps.vitals.noteCluster(object, isUnmanaged)
     if (isGone) this.#deps.reconciler.predecessors.noticeDeletion(key, object, this.#deps.clock.wallMs())
-    if (isLost) {
+    if (isUnmanaged) {
       if (isGone && this.#clusters.has(key) && !this.#deps.settings.enable_finalizers)
         void this.#warnOfLeftovers(reference, object)
       this.#clusters.delete(key)
@@ -262,7 +267,7 @@ export class Controller {
     const { uid, generation, deletionTimestamp, annotations, labels } = mapAt(object, 'metadata')
     const changed = JSON.stringify([uid, generation, deletionTimestamp, annotations, labels, evidence])
     const lane = this.#lastSeen.has(`manifest ${key}`) ? 'urgent' : firstLane(object)
-    if (this.#isNew(`manifest ${key}`, changed)) this.#queue.add(key, reference, lane)
+    if (this.#hasChanged(`manifest ${key}`, changed)) this.#queue.add(key, reference, lane)
   }
 
   /** The warning also becomes an Event, because the owner of a cluster seldom reads the operator's log. */
@@ -301,11 +306,12 @@ export class Controller {
     const name = `team ${keyOf(referenceOf(object))}`
     const { uid, generation } = mapAt(object, 'metadata')
     if (isGone) this.#lastSeen.delete(name)
-    else if (!this.#isNew(name, JSON.stringify([uid, generation]))) return
+    else if (!this.#hasChanged(name, JSON.stringify([uid, generation]))) return
     this.#deps.reconciler.teams.forget()
     for (const [key, cluster] of this.#clusters) this.#queue.add(key, cluster, 'routine')
   }
 
+  /** An object that the operator has created for a cluster was changed or deleted. */
   #onOwnedObject(object: OwnedObject): void {
     const key = `${object.namespace}/${object.cluster}`
     const cluster = this.#clusters.get(key)
@@ -324,14 +330,14 @@ export class Controller {
     const ready = listAt(object, 'status', 'conditions').map((one) => textAt(one, 'status'))
     const [ip, deleted] = [textAt(object, 'status', 'podIP'), textAt(object, 'metadata', 'deletionTimestamp')]
     const member = memberKeyOf(object)
-    const waits = valueAt(member, 'pending_restart')
+    const pendingRestart = valueAt(member, 'pending_restart')
     const seen = JSON.stringify([
       isGone,
       deleted,
       ip,
       ready,
       labels,
-      waits,
+      pendingRestart,
       textAt(object, 'metadata', 'annotations', UPDATE_REQUIRED),
       valueAt(member, 'problems'),
       overloadOf(member),
@@ -340,7 +346,7 @@ export class Controller {
       textAt(member, 'replication_state'),
     ])
     const lane = this.#lastSeen.has(`pod ${namespace}/${name}`) ? 'progress' : 'routine'
-    if (this.#isNew(`pod ${namespace}/${name}`, seen) && cluster) this.#queue.add(key, cluster, lane)
+    if (this.#hasChanged(`pod ${namespace}/${name}`, seen) && cluster) this.#queue.add(key, cluster, lane)
     this.#podsOnNodes.notice(placedPod(object, textAt(labels, this.#deps.settings.cluster_name_label), null), isGone)
     if (isGone) this.#lastSeen.delete(`pod ${namespace}/${name}`)
   }
@@ -370,7 +376,8 @@ export class Controller {
     if (cluster) this.#queue.add(keyOf(cluster), cluster, lane)
   }
 
-  #isNew(key: string, value: string): boolean {
+  /** Stores `value`, and returns whether it differs from the last one under this key. */
+  #hasChanged(key: string, value: string): boolean {
     if (this.#lastSeen.get(key) === value) return false
     this.#lastSeen.set(key, value)
     return true

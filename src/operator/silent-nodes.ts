@@ -30,7 +30,7 @@ interface Deps {
    * Called in each round in which a member's node does not answer, for at most `RECENT_ROUNDS`. The first call comes 3 to 6 seconds after the loss.
    * It only causes a reconcile, so that `Writable` does not stay true until the agents have failed over.
    */
-  readonly memberIsSilent: (pod: PlacedPod, isNews: boolean) => void
+  readonly memberIsSilent: (pod: PlacedPod, isFirstRound: boolean) => void
   /** Called once each time the node of a pooler pod stops answering. */
   readonly poolerIsLost: (pod: PlacedPod) => void
 }
@@ -49,7 +49,7 @@ export class SilentNodes {
   readonly #deps: Deps
   readonly #pods = new Map<string, PlacedPod>()
   /** For how many rounds each node has been silent. One that has never answered has no entry. */
-  readonly #rounds = new Map<string, number>()
+  readonly #silentRounds = new Map<string, number>()
 
   constructor(deps: Deps) {
     this.#deps = deps
@@ -77,14 +77,14 @@ export class SilentNodes {
   }
 
   forgetNode(name: string): void {
-    this.#rounds.delete(name)
+    this.#silentRounds.delete(name)
   }
 
   async run(signal: AbortSignal): Promise<void> {
-    while (!signal.aborted) await Promise.all([this.#round(signal), this.#deps.clock.sleep(ROUND_MS, signal)])
+    while (!signal.aborted) await Promise.all([this.#probeAllNodes(signal), this.#deps.clock.sleep(ROUND_MS, signal)])
   }
 
-  async #round(signal: AbortSignal): Promise<void> {
+  async #probeAllNodes(signal: AbortSignal): Promise<void> {
     const { isManaged, memberIsSilent } = this.#deps
     const ready = [...this.pods].filter((pod) => pod.ip !== '' && pod.node !== '' && isManaged(pod))
     const byNode = new Map<string, PlacedPod[]>()
@@ -98,32 +98,33 @@ export class SilentNodes {
     const silent = new Set<string>()
     await Promise.all(
       [...byNode].map(async ([node, pods]) => {
-        const rounds = this.#rounds.get(node)
-        if ((await this.#answers(pods.slice(0, 1), signal)) || (await this.#answers(pods, signal)))
-          this.#rounds.set(node, 0)
+        const rounds = this.#silentRounds.get(node)
+        if ((await this.#anyAnswers(pods.slice(0, 1), signal)) || (await this.#anyAnswers(pods, signal)))
+          this.#silentRounds.set(node, 0)
         else if (rounds !== undefined && !signal.aborted) {
-          this.#rounds.set(node, rounds + 1)
+          this.#silentRounds.set(node, rounds + 1)
           silent.add(node)
           for (const pod of pods) if (!pod.pooler && rounds < RECENT_ROUNDS) memberIsSilent(pod, rounds === 0)
         }
       }),
     )
-    const answering = [...byNode.keys()].filter((node) => this.#rounds.get(node) === 0)
+    const answering = [...byNode.keys()].filter((node) => this.#silentRounds.get(node) === 0)
     if (signal.aborted || silent.size > answering.length) return
-    const lost = ready.filter(({ pooler, node }) => pooler && this.#rounds.get(node) === POOLER_LOST_ROUNDS)
-    await Promise.all(lost.map((pod) => this.#giveUp(pod, ready, signal)))
+    const lost = ready.filter(({ pooler, node }) => pooler && this.#silentRounds.get(node) === POOLER_LOST_ROUNDS)
+    await Promise.all(lost.map((pod) => this.#reportLostPooler(pod, ready, signal)))
   }
 
-  async #giveUp(pod: PlacedPod, ready: readonly PlacedPod[], signal: AbortSignal): Promise<void> {
+  /** Reports a pooler pod as lost, provided that another pod of the same pooler answers. */
+  async #reportLostPooler(pod: PlacedPod, ready: readonly PlacedPod[], signal: AbortSignal): Promise<void> {
     const others = ready.filter(
       ({ namespace, pooler, node }) =>
-        namespace === pod.namespace && pooler?.name === pod.pooler?.name && this.#rounds.get(node) === 0,
+        namespace === pod.namespace && pooler?.name === pod.pooler?.name && this.#silentRounds.get(node) === 0,
     )
-    if (await this.#answers(others, signal)) this.#deps.poolerIsLost(pod)
+    if (await this.#anyAnswers(others, signal)) this.#deps.poolerIsLost(pod)
   }
 
   /** Tells whether any of the pods answers. Each probe has its own signal, since a node can have hundreds of pods. */
-  async #answers(pods: readonly PlacedPod[], signal: AbortSignal): Promise<boolean> {
+  async #anyAnswers(pods: readonly PlacedPod[], signal: AbortSignal): Promise<boolean> {
     const { clock, probe } = this.#deps
     if (signal.aborted) return false
     const probes = pods.map(({ ip }) =>

@@ -1,3 +1,7 @@
+/*
+ * The HTTP client with which an agent calls the REST API of the other members: for their status in an election, for failsafe checks, probes and trial
+ * logins, and for the heartbeats of fast failover.
+ */
 import { addressRemedy, wrongAnswerer } from '../cluster/reports/answerer.ts'
 import { parseLogins, type RehearsedLogin } from '../cluster/reports/rehearsal.ts'
 import { isObject, parseJson, printJson } from '../cluster/text/json.ts'
@@ -94,8 +98,8 @@ class HttpPeers implements Peers, Pick<Insight, 'ask'> {
   }
 
   /**
-   * Releases a member from its failsafe consent. The method is DELETE because Patroni and older releases refuse it unread. They could take any POST
-   * for a new failsafe check, and renew their consent.
+   * Releases a member from its failsafe consent, the promise not to take the lock while this primary runs without the DCS. The method is DELETE
+   * because Patroni and older releases refuse it unread. They could take any POST for a new failsafe check, and renew their consent.
    */
   async endFailsafe({ name, apiUrl }: PeerAddress, farewell: Farewell, budget: Budget): Promise<boolean> {
     const url = withPath(apiUrl, '/failsafe')
@@ -108,6 +112,7 @@ class HttpPeers implements Peers, Pick<Insight, 'ask'> {
     return false
   }
 
+  /** Has a member run one probe for a primary that suspects a stall. No answer counts as `pending`. */
   async probe({ apiUrl }: PeerAddress, question: ProbeQuestion, budget: Budget): Promise<ProbeAnswer> {
     const reply = await this.ask(apiUrl, { method: 'GET', endpoint: `probe?of=${question}` }, budget)
     if (reply.kind === 'silent') return 'pending'
@@ -116,11 +121,12 @@ class HttpPeers implements Peers, Pick<Insight, 'ask'> {
     return PROBE_ANSWERS.find((known) => isObject(document) && document['result'] === known) ?? 'unavailable'
   }
 
+  /** Has a member try a replication login to `upstream`. Returns `null` if it reports no result. */
   async rehearse({ apiUrl }: PeerAddress, upstream: string, budget: Budget): Promise<RehearsedLogin | null> {
     const endpoint = `rehearsal?member=${encodeURIComponent(upstream)}`
     const reply = await this.ask(apiUrl, { method: 'POST', endpoint }, budget)
-    const said = reply.kind === 'answered' && reply.status === 200 ? parseJson(reply.body) : null
-    const logins = isObject(said) ? parseLogins(said['replication_logins']) : null
+    const parsed = reply.kind === 'answered' && reply.status === 200 ? parseJson(reply.body) : null
+    const logins = isObject(parsed) ? parseLogins(parsed['replication_logins']) : null
     return logins?.find(({ member }) => member === upstream) ?? null
   }
 
@@ -190,11 +196,11 @@ class HttpPeers implements Peers, Pick<Insight, 'ask'> {
     budget: Budget,
     maxBodyBytes = MAX_BODY_BYTES,
   ): Promise<HttpResponse | HttpFailure> {
-    let left = retries
+    let retriesLeft = retries
     for (;;) {
       const answer = await this.#attempt(request, { ...budget, maxBodyBytes })
       if (answer.kind === 'response' || answer.timedOut || budget.signal.aborted) return answer
-      if (!answer.stale && left-- <= 0) return answer
+      if (!answer.stale && retriesLeft-- <= 0) return answer
     }
   }
 

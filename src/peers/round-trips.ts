@@ -8,10 +8,10 @@ import type { Job } from '../ports/scheduler.ts'
 
 const ATTEMPT_MS = 3000
 /** TCP repeats a lost first packet after this time, so a longer handshake does not show the distance. */
-const RESENT_MS = 1000
+const SYN_RETRANSMIT_MS = 1000
 /** A round trip counts as longer than before only if this many handshakes in a row show it. */
 const SAMPLES = 3
-/** A member's round trip outlasts its key, because an election still asks the server of a former leader. */
+/** A measurement is kept this long, also after the member's DCS key is gone, because an election still asks the server of a former leader. */
 const KEPT_MS = 600_000
 
 interface Server {
@@ -26,12 +26,12 @@ interface Server {
  */
 export class RoundTrips {
   readonly #clock: Clock
-  readonly #time: typeof timeHandshake
+  readonly #timeHandshake: typeof timeHandshake
   readonly #known = new Map<string, { readonly ms: number; readonly at: Instant }>()
 
   constructor(clock: Clock, time = timeHandshake) {
     this.#clock = clock
-    this.#time = time
+    this.#timeHandshake = time
   }
 
   /** Whole milliseconds, by the member's name. */
@@ -43,6 +43,7 @@ export class RoundTrips {
     return Math.max(0, ...Object.values(this.byMember))
   }
 
+  /** The background task. It also runs when its `key`, the list of servers, changes. */
   job(others: () => readonly Member[]): Job {
     const servers = (): readonly Server[] =>
       others().flatMap((member) => {
@@ -69,10 +70,10 @@ export class RoundTrips {
     for (let attempts = 0; mayHaveRisen(); attempts++) {
       if (attempts === 2 * SAMPLES) return
       const sample = await withBudget(this.#clock, ATTEMPT_MS, signal, (budget) =>
-        this.#time(server, this.#clock, budget.signal),
+        this.#timeHandshake(server, this.#clock, budget.signal),
       )
       if (sample === null) return
-      if (sample.ms < RESENT_MS && sample.starvedMs <= noiseMs(sample.ms)) samples.push(sample.ms)
+      if (sample.ms < SYN_RETRANSMIT_MS && sample.starvedMs <= noiseMs(sample.ms)) samples.push(sample.ms)
     }
     const leastMs = Math.min(...samples)
     const ms = Math.abs(leastMs - knownMs) <= noiseMs(knownMs) ? knownMs : Math.floor(leastMs)
@@ -94,7 +95,7 @@ export function timeHandshake(
 ): Promise<{ readonly ms: number; readonly starvedMs: number } | null> {
   return new Promise((resolve) => {
     let sentAt = clock.now()
-    // Without this call, the clock would date the waits since its last look to the time of the handshake.
+    // `starvedMs` is the time for which this process waited for a CPU. This first call keeps earlier waits from being charged to the handshake.
     clock.starvedMs?.(sentAt)
     const socket = connect({ host, port, signal, autoSelectFamilyAttemptTimeout: ADDRESS_ATTEMPT_MS })
     const answered = (): void => {

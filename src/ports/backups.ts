@@ -8,6 +8,7 @@ export type BackupWork = 'full' | 'incremental' | 'test'
 
 /** The REST server reports and requests backups through this interface. */
 export interface BackupApi {
+  /** Installs and describes the settings of the backup repository. */
   readonly storage?: BackupStorageApi | undefined
   /** Returns the document of `GET /backups`, or `null` if the cluster has no section `backup`. It waits only a few seconds for fresh data. */
   report(budget: Budget): Promise<JsonObject | null>

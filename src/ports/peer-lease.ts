@@ -76,12 +76,13 @@ export interface EchoTerms {
   /** The voter's position in the `LeaseTerms`. */
   readonly voter: number
   readonly intervalMs: number
-  /** The lease from sending an echo. */
+  /** How long the lease lasts after an answered echo was sent. */
   readonly leaseMs: number
+  /** For how long echoes may stand in for the agent's heartbeats. */
   readonly graceMs: number
 }
 
-/** The guard's source of echoes for one voter. It outlives the agent, and ends when the guard is unbound. */
+/** The session in which the guard sends echoes to one voter. It outlives the agent, and ends when the guard is unbound. */
 export interface Echo {
   readonly session: EchoSession
   /**
@@ -95,13 +96,13 @@ export interface Echo {
 
 /** What a voter sees of the guard's session in its own PostgreSQL. While `mark` keeps changing, the guard may be renewing the lease. */
 export type EchoLook =
-  /** `mark` changes before the session answers a statement. */
+  /** `mark` is a fingerprint of the session's activity. It changes before the session answers a statement. */
   { readonly kind: 'seen'; readonly mark: string } | { readonly kind: 'gone' | 'unknown' }
 
 export interface EchoSessions {
   /** Logs in to a voter's PostgreSQL for the bound guard. @returns the reason, if that fails */
   open(member: Member, terms: EchoTerms): Promise<Echo | string>
-  /** Looks at the primary's session on this member's PostgreSQL. */
+  /** Reads the state of the guard's session on this member's PostgreSQL. */
   look(session: EchoSession, signal: AbortSignal): Promise<EchoLook>
   terminate(session: EchoSession, signal: AbortSignal): Promise<void>
 }
@@ -146,6 +147,6 @@ export interface FastFailoverHooks {
   awaitFenceCheck(signal: AbortSignal): Promise<void>
   /** Runs `write`, which creates the leader key, once no peer lease binds this member's server. */
   gateCreation(budget: Budget, write: () => Promise<StoreOutcome<Lease>>): Promise<StoreOutcome<Lease>>
-  /** Runs `renew`, and passes on its success only if the leader key cannot have been revoked. */
+  /** Runs `renew`, the renewal of the leader key, and reports its success only if the leader key cannot have been revoked. */
   gateRenewal(budget: Budget, renew: (mayCreate: boolean) => Promise<StoreOutcome<Lease>>): Promise<StoreOutcome<Lease>>
 }

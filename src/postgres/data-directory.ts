@@ -96,7 +96,10 @@ export class LocalDataDirectory implements DataDirectory {
     return shutdownPositions(this.#context.commands, this.path, await this.controlData(signal), signal)
   }
 
-  /** Deletes the data. The marker of unfinished work is written first, so that after a kill the next agent deletes the rest instead of using it. */
+  /**
+   * Deletes the data. `note()` is the marker file of unfinished work. It is written first, so that after a kill the next agent deletes the rest
+   * instead of using it.
+   */
   async remove(): Promise<void> {
     const { log, note, problems } = this.#context
     await this.beforeSlotsAreLost()

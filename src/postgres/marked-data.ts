@@ -1,6 +1,7 @@
 /*
- * The marker of an interrupted copy, bootstrap or rewind names only a path, and a DBA may since have restored good data there, which must not be
- * deleted. This gathers the evidence on the disk for whether the data are still those of the interrupted work. core/start-verdict.ts judges it.
+ * Before a copy, bootstrap or rewind, the agent writes a marker file, so that the next agent can discard the remains if the work is interrupted. But
+ * a DBA may since have restored good data in that directory, which must not be deleted. This file gathers the evidence on the disk for whether the
+ * data are still those of the interrupted work. core/start-verdict.ts judges it.
  */
 import { stat } from 'node:fs/promises'
 import { join } from 'node:path'
@@ -35,6 +36,7 @@ export async function controlIdentity(dataDir: string): Promise<string | null> {
   return (await controlFile(dataDir))?.identity ?? null
 }
 
+/** Finds what the marked directory holds (a database, fragments or nothing), and whether the interrupted work or someone else has put it there. */
 export async function examineMarked(
   dataDir: string,
   marker: Marker,
@@ -45,12 +47,14 @@ export async function examineMarked(
   const control = await controlFile(dataDir)
   if (control)
     return { ...ofWork, content: 'database', origin: originOf(await originFacts(dataDir, marker, control, isRunning)) }
+  // The copy's directories outside the data directory, for WAL and tablespaces.
   const places = (work.kind === 'copy' && work.places) || []
   const isEmpty =
     (await inspectDataDirectory(dataDir)).kind === 'empty' && (await freePlaces(places)).length === places.length
   return { ...ofWork, content: isEmpty ? 'nothing' : 'fragments', origin: 'unknown' }
 }
 
+/** The work that has left the marker. `setup` is a bootstrap that has already created its database. */
 function writerOf(work: UnfinishedWork): Writer {
   if (work.kind === 'rewind') return 'pg_rewind'
   if (work.awaitsSetup) return 'setup'
@@ -63,27 +67,30 @@ async function originFacts(
   control: ControlFile,
   isRunning: boolean,
 ): Promise<OriginFacts> {
-  const isSince = (seconds: number | null): boolean => seconds !== null && seconds >= Math.floor(writtenMs / 1000)
-  const ownLine = work.kind === 'rewind' ? 'BACKUP METHOD: pg_rewind' : work.label
-  const hasOwnLine = (text: string | null): boolean => ownLine !== undefined && text !== null && text.includes(ownLine)
+  const isAfterMarker = (seconds: number | null): boolean => seconds !== null && seconds >= Math.floor(writtenMs / 1000)
+  // The line by which a backup_label shows that the interrupted work has written it.
+  const expectedLine = work.kind === 'rewind' ? 'BACKUP METHOD: pg_rewind' : work.label
+  const hasExpectedLine = (text: string | null): boolean =>
+    expectedLine !== undefined && text !== null && text.includes(expectedLine)
   const labelPath = join(dataDir, 'backup_label')
   const label = await readText(labelPath)
   // PostgreSQL renames backup_label to backup_label.old when it starts. The label in backup_label.old can identify a copy. It cannot identify a
   // rewind, because every rewind writes the same line, `BACKUP METHOD: pg_rewind`.
   const isOwnCopy =
-    work.kind === 'copy' && (work.control === control.identity || hasOwnLine(await readText(`${labelPath}.old`)))
-  const isComparable = ownLine !== undefined && /^LABEL: .*\n/m.test(label ?? '')
+    work.kind === 'copy' && (work.control === control.identity || hasExpectedLine(await readText(`${labelPath}.old`)))
+  const isComparable = expectedLine !== undefined && /^LABEL: .*\n/m.test(label ?? '')
   const state = await peekClusterState(dataDir)
   // The upper half of a system identifier is the time of initdb.
   const initdbAt = Number(BigInt((await peekSystemIdentifier(dataDir)) ?? 0) >> 32n)
   return {
     writer: writerOf(work),
-    hasSignOfWork: isInside || isOwnCopy || hasOwnLine(label),
+    hasSignOfWork: isInside || isOwnCopy || hasExpectedLine(label),
     label: isComparable ? 'other' : (await exists(labelPath)) ? 'unknown' : 'none',
     isControlFileCreatedSince: control.createdMs > writtenMs,
     isControlFileOlder: state !== null && control.modifiedMs < writtenMs,
-    wasPrimarySince: state === (isRunning ? 'in production' : 'shut down') && isSince(await peekUpdateTime(dataDir)),
-    isUnusedInitdb: isSince(initdbAt) && !(await exists(join(dataDir, 'postmaster.opts'))),
+    wasPrimarySince:
+      state === (isRunning ? 'in production' : 'shut down') && isAfterMarker(await peekUpdateTime(dataDir)),
+    isUnusedInitdb: isAfterMarker(initdbAt) && !(await exists(join(dataDir, 'postmaster.opts'))),
     wasStartedByHandSince: await wasStartedByHand(dataDir, writtenMs),
   }
 }
@@ -117,13 +124,13 @@ export async function underMarker<T>(
     known = control
   }
   // The writes are queued and the last is awaited, so that none brings back a marker that was removed.
-  const recordInTurn = (): Promise<void> => {
+  const queueRecord = (): Promise<void> => {
     writing = writing.then(record).catch(() => undefined)
     return writing
   }
   try {
-    return await whileMeasuring(clock, recordInTurn, script)
+    return await whileMeasuring(clock, queueRecord, script)
   } finally {
-    await recordInTurn()
+    await queueRecord()
   }
 }

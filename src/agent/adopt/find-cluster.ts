@@ -34,16 +34,16 @@ export async function findCluster(written: JsonObject): Promise<FoundCluster> {
   const document = await withSecrets(written)
   const view = await readStore(document)
   const leader = view.members.find(({ name }) => name === view.leader?.name)
-  const of = (url: string | null): { host: string; port: string } => {
+  const addressOf = (url: string | null): { host: string; port: string } => {
     const found = parseConninfo(url ?? '')
     return { host: found?.['host'] ?? '', port: found?.['port'] ?? '5432' }
   }
-  const place = leader ? { name: leader.name, ...of(leader.data.connUrl) } : null
+  const leaderAddress = leader ? { name: leader.name, ...addressOf(leader.data.connUrl) } : null
   return {
     systemIdentifier: view.initialize || null,
-    members: view.members.map(({ name, data }) => ({ name, host: of(data.connUrl).host })),
-    leader: place,
-    leaderSilence: place && (await silenceOf(place.host, Number(place.port))),
+    members: view.members.map(({ name, data }) => ({ name, host: addressOf(data.connUrl).host })),
+    leader: leaderAddress,
+    leaderSilence: leaderAddress && (await silenceOf(leaderAddress.host, Number(leaderAddress.port))),
     voters: await votersOf(document),
   }
 }

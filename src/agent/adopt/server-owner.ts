@@ -2,8 +2,8 @@ import { execFileSync } from 'node:child_process'
 import { statSync } from 'node:fs'
 
 /**
- * Works in the directories of the server's user as that user, because the user could have put a symbolic link there that root would follow.
- * Only systemd and /etc are handled as root.
+ * The operating system user that owns the PostgreSQL server. `matriarch adopt` may run as root, but works in that user's directories as that user,
+ * who could have put a symbolic link there that root would follow. Only systemd and /etc are handled as root.
  */
 export class ServerOwner {
   readonly name: string

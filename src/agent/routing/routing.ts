@@ -26,34 +26,37 @@ export interface RoutingParts extends Pick<ServerWatchParts, 'clock' | 'postgres
 /** Routers are shown this state for a writable server that must get no writes. */
 const CLOSED: SeenServer = { server: 'standby', timeline: null }
 /** A router's request waits up to this long if the agent has not yet queried its server's state. */
-const FIRST_LOOK_MS = 2000
+const FIRST_QUERY_MS = 2000
 /** While the stop of a primary waits for routers to hold their clients, it checks at this interval whether one of them has disconnected. */
-const ROSTER_MS = 200
+const DISCONNECT_CHECK_MS = 200
 /** Once a stop has waited for a router in vain, later stops wait only this long for routers that have never answered. */
 const UNPROVEN_ROUTER_MS = 1000
 /** A router without valid credentials polls every second. The agent keeps the server's state up to date for this long after each such poll. */
 const POLLED_MS = 5000
 
 /**
- * Tells routers, which point a PgBouncer at the primary, where clients can write. A router long-polls for the `picture`: this member's state,
- * with a `seq` that changes with its content. Before a planned stop the picture has a `handover`, which asks the routers to hold (pause) their
- * clients, so that these wait instead of failing. Each router then sends its `answer`.
+ * Tells routers, which point a PgBouncer at the primary, where clients can write, and moves the virtual IP with the primary.
+ * - A router long-polls `picture` for this member's state. The state's `seq` changes with its content.
+ * - Before a planned stop, `hold` adds a `handover` to the state. It asks the routers to hold (pause) their clients, so that these wait instead of
+ *   failing. Each router reports the result to `answer`, and `release` ends the hold.
+ * - After the cutover of a logical upgrade, each router calls `arrive` once it has moved its clients to this cluster.
  */
 export class Routing implements Routers, RoutingApi {
   readonly #parts: RoutingParts
   readonly #roster: RouterRoster
   readonly #server: ServerWatch
   /** Wakes everything that waits for a change of the picture or for a router's answer. */
-  readonly #news: News
+  readonly #changes: News
   /** Distinguishes this run of the agent from earlier ones, which used the same sequence numbers. */
-  readonly #run: string
+  readonly #runId: string
   #seq = 0
   #lastContent = ''
   #handover: Handover | null = null
   #handovers = 0
   #announcedAt = LONG_AGO
   #polledAt = LONG_AGO
-  #asked: readonly string[] = []
+  /** The routers that the last `hold` has asked. */
+  #askedRouters: readonly string[] = []
   readonly #answers = new Map<string, HoldAnswer>()
   /** For each router, the upgrade epoch in which it last moved its clients to this cluster. The epoch grows with each cutover or rollback. */
   readonly #arrivals = new Map<string, number>()
@@ -63,17 +66,17 @@ export class Routing implements Routers, RoutingApi {
    * Set once a router has failed to answer a request to hold its clients. If the REST API needs no credentials, any client can pose as a router,
    * and such a client must not delay more than one stop by the full timeout.
    */
-  #hasWaitedInVain = false
+  #hasMissedAnswer = false
   /** The routers that cannot control one of their poolers. */
   #failing: readonly string[] = []
-  readonly #watch = new RouterWatch()
+  readonly #routerWatch = new RouterWatch()
 
   constructor(parts: RoutingParts) {
     const { clock, random, postgres, sql } = parts
     this.#parts = parts
     this.#roster = new RouterRoster(clock)
-    this.#news = new News(clock)
-    this.#run = Math.floor(random.next() * 2 ** 32).toString(36)
+    this.#changes = new News(clock)
+    this.#runId = Math.floor(random.next() * 2 ** 32).toString(36)
     this.#server = new ServerWatch({
       clock,
       postgres,
@@ -81,10 +84,10 @@ export class Routing implements Routers, RoutingApi {
       isWanted: () =>
         parts.virtualAddress !== null || this.present.length > 0 || elapsedMs(this.#polledAt, clock.now()) < POLLED_MS,
       onChange: () => {
-        this.#moveAddress()
-        this.#news.tell()
+        this.#updateVirtualIp()
+        this.#changes.tell()
       },
-      onLooked: () => this.#news.tell(),
+      onLooked: () => this.#changes.tell(),
     })
   }
 
@@ -94,39 +97,41 @@ export class Routing implements Routers, RoutingApi {
   ): Promise<RoutingPicture> {
     const { clock, facts } = this.#parts
     // A router of another cluster holds no clients of this one, so it is not recorded and no stop waits for it.
-    if (scope !== null && scope !== facts().scope) return this.#picture()
+    if (scope !== null && scope !== facts().scope) return this.#currentState()
     const leave = this.#roster.enter(router)
     this.#failing = this.present.filter((one) => (one === router ? isPoolerFailing : this.#failing.includes(one)))
-    if (this.present.includes(router)) this.#watch.noteLeaving(router, isLeaving)
+    if (this.present.includes(router)) this.#routerWatch.noteLeaving(router, isLeaving)
     const deadline = later(clock.now(), waitMs)
     try {
-      await this.#lookFirst(signal)
-      while (this.#picture().seq === since && clock.now() < deadline && !signal.aborted)
-        await this.#news.next(elapsedMs(clock.now(), deadline), signal)
-      return this.#picture()
+      await this.#refreshServerState(signal)
+      while (this.#currentState().seq === since && clock.now() < deadline && !signal.aborted)
+        await this.#changes.next(elapsedMs(clock.now(), deadline), signal)
+      return this.#currentState()
     } finally {
       leave(!signal.aborted)
-      if (signal.aborted) this.#news.tell()
+      if (signal.aborted) this.#changes.tell()
     }
   }
 
   /** Answers at once, and does not count the caller as a router that a stop waits for. */
   async currentPicture(signal: AbortSignal): Promise<RoutingPicture> {
     this.#polledAt = this.#parts.clock.now()
-    await this.#lookFirst(signal)
-    return this.#picture()
+    await this.#refreshServerState(signal)
+    return this.#currentState()
   }
 
-  async #lookFirst(signal: AbortSignal): Promise<void> {
-    if (this.#server.look()) await this.#news.next(FIRST_LOOK_MS, signal)
+  /** If the server's state is outdated, has it queried and waits for the result. */
+  async #refreshServerState(signal: AbortSignal): Promise<void> {
+    if (this.#server.look()) await this.#changes.next(FIRST_QUERY_MS, signal)
   }
 
+  /** Records a router's answer to a hold. Returns false if that hold is not in force. */
   answer(answer: HoldAnswer): boolean {
-    const isAsked = this.#asked.includes(answer.router)
+    const isAsked = this.#askedRouters.includes(answer.router)
     if (isAsked && answer.handover === this.#handoverId()) this.#reliable.add(answer.router)
     if (this.#handover?.id !== answer.handover) return false
     if (isAsked) this.#answers.set(answer.router, answer)
-    this.#news.tell()
+    this.#changes.tell()
     return true
   }
 
@@ -135,15 +140,16 @@ export class Routing implements Routers, RoutingApi {
     const { present } = this
     for (const known of this.#arrivals.keys()) if (!present.includes(known)) this.#arrivals.delete(known)
     this.#arrivals.set(router, epoch)
-    this.#news.tell()
+    this.#changes.tell()
   }
 
+  /** Waits until `routers` have moved their clients to this cluster, and returns those that have not. */
   async awaitArrivals(routers: readonly string[], limitMs: number, signal: AbortSignal): Promise<readonly string[]> {
     const { clock, facts } = this.#parts
     const deadline = later(clock.now(), limitMs)
     const missing = (): readonly string[] => routers.filter((router) => this.#arrivals.get(router) !== facts().epoch)
     while (missing().length > 0 && clock.now() < deadline && !signal.aborted)
-      await this.#news.next(elapsedMs(clock.now(), deadline), signal)
+      await this.#changes.next(elapsedMs(clock.now(), deadline), signal)
     return missing()
   }
 
@@ -157,15 +163,15 @@ export class Routing implements Routers, RoutingApi {
    */
   watchRouters(): string | null {
     const { present } = this
-    const gone = this.#watch.see(present, this.#parts.clock.now())
+    const absenceProblem = this.#routerWatch.see(present, this.#parts.clock.now())
     const isOpen = this.#parts.postgres.role === 'primary' && !this.#parts.facts().isClosed
     // A pooler pod starts PgBouncer only when there is a primary, so the time before that does not count.
-    const failing = this.#watch.lasting(
+    const failing = this.#routerWatch.lasting(
       this.#failing.filter((router) => isOpen && present.includes(router)),
       this.#parts.clock.now(),
     )
     if (!isOpen) return null
-    if (failing.length === 0) return gone
+    if (failing.length === 0) return absenceProblem
     return `a router cannot control its PgBouncer. Run matriarch router check on ${failing.toSorted().join(', ')}`
   }
 
@@ -178,13 +184,13 @@ export class Routing implements Routers, RoutingApi {
     this.#handovers += 1
     this.#announcedAt = begun
     this.#answers.clear()
-    this.#asked = asked
+    this.#askedRouters = asked
     this.#handover = { id: this.#handoverId(), because, limitMs: Math.ceil(limitMs) }
-    this.#news.tell()
+    this.#changes.tell()
     const deadline = later(begun, limitMs)
-    while (this.#awaited(elapsedMs(begun, clock.now())).length > 0 && clock.now() < deadline && !signal.aborted)
-      await this.#news.next(Math.min(ROSTER_MS, elapsedMs(clock.now(), deadline)), signal)
-    if (!signal.aborted) this.#markUnreliable(this.#awaited(0))
+    while (this.#stillAwaited(elapsedMs(begun, clock.now())).length > 0 && clock.now() < deadline && !signal.aborted)
+      await this.#changes.next(Math.min(DISCONNECT_CHECK_MS, elapsedMs(clock.now(), deadline)), signal)
+    if (!signal.aborted) this.#markUnreliable(this.#stillAwaited(0))
     const answers = asked.flatMap((router) => this.#answers.get(router) ?? [])
     return {
       routers: asked.length,
@@ -200,17 +206,17 @@ export class Routing implements Routers, RoutingApi {
     this.#handover = null
     // The server counts as away until it is queried again. Otherwise routers would release their clients to the server that has just ended.
     this.#server.doubt()
-    this.#news.tell()
+    this.#changes.tell()
   }
 
   /** Called when the server's role or state has changed. */
   readonly noticeServer = (): void => {
     this.#server.notice()
-    this.#moveAddress()
+    this.#updateVirtualIp()
   }
 
   /** The virtual IP is removed as soon as the server begins to stop, because another member may be the primary before the stop has ended. */
-  #moveAddress(): void {
+  #updateVirtualIp(): void {
     const { virtualAddress, postgres } = this.#parts
     const isLeaving =
       postgres.state === 'stopping' || this.#server.seen.server !== 'writable' || this.#parts.isLedByAnother()
@@ -219,29 +225,31 @@ export class Routing implements Routers, RoutingApi {
 
   /** Called when the cluster's state may have changed. */
   readonly noticeCluster = (): void => {
-    if (this.#server.seen.server === 'writable') this.#moveAddress()
+    if (this.#server.seen.server === 'writable') this.#updateVirtualIp()
     void this.#parts.virtualAddress?.retry()
-    this.#news.tell()
+    this.#changes.tell()
   }
 
   #handoverId(): string {
-    return `${this.#parts.facts().member}-${this.#run}-${this.#handovers}`
+    return `${this.#parts.facts().member}-${this.#runId}-${this.#handovers}`
   }
 
   /** Returns the connected routers that have not answered, and that are still worth waiting for after `waitedMs`. */
-  #awaited(waitedMs: number): readonly string[] {
+  #stillAwaited(waitedMs: number): readonly string[] {
     const present = this.#roster.present()
-    const isPatient = (router: string): boolean =>
-      !this.#hasWaitedInVain || this.#reliable.has(router) || waitedMs < UNPROVEN_ROUTER_MS
-    return this.#asked.filter((router) => !this.#answers.has(router) && present.includes(router) && isPatient(router))
+    const isWorthWaitingFor = (router: string): boolean =>
+      !this.#hasMissedAnswer || this.#reliable.has(router) || waitedMs < UNPROVEN_ROUTER_MS
+    return this.#askedRouters.filter(
+      (router) => !this.#answers.has(router) && present.includes(router) && isWorthWaitingFor(router),
+    )
   }
 
   #markUnreliable(silent: readonly string[]): void {
     for (const router of silent) this.#reliable.delete(router)
-    this.#hasWaitedInVain ||= silent.length > 0
+    this.#hasMissedAnswer ||= silent.length > 0
   }
 
-  #picture(): RoutingPicture {
+  #currentState(): RoutingPicture {
     const { isClosed, ...facts } = this.#parts.facts()
     const { seen } = this.#server
     const isHidden = (isClosed || this.#parts.isLedByAnother()) && seen.server === 'writable'
@@ -252,6 +260,6 @@ export class Routing implements Routers, RoutingApi {
       this.#seq += 1
     }
     const ageMs = Math.ceil(elapsedMs(this.#announcedAt, this.#parts.clock.now()))
-    return { seq: `${this.#run}-${this.#seq}`, ...content, handover: this.#handover && { ...this.#handover, ageMs } }
+    return { seq: `${this.#runId}-${this.#seq}`, ...content, handover: this.#handover && { ...this.#handover, ageMs } }
   }
 }

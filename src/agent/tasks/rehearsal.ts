@@ -16,9 +16,9 @@ import { hasAccessByRole } from '../../postgres/monitoring/access-rules.ts'
 const MINUTE = 60_000
 const LOGIN_MS = 5000
 /** A server that has just appeared is left alone for this long, which keeps the logins out of a switchover. */
-const FIRST_MS = 3000
+const FIRST_DELAY_MS = 3000
 const ROLE_VERSION = 'SELECT xmin::text AS version FROM pg_catalog.pg_authid WHERE rolname = $1'
-const PENDING: Trial = { outcome: 'untried', error: 'it has not been tried yet' }
+const NOT_TRIED: Trial = { outcome: 'untried', error: 'it has not been tried yet' }
 /** A login to a standby proves nothing if its pg_hba rules change when it is promoted. */
 const NOT_TESTABLE: Trial = { outcome: 'untried', error: 'the access rules depend on the role' }
 
@@ -30,6 +30,7 @@ interface Parts {
   readonly signal: AbortSignal
 }
 
+/** A member that could become this member's upstream, and the state of the trial logins to it. */
 interface Peer {
   member: Member
   last: Trial
@@ -76,7 +77,7 @@ export class Rehearsal {
   async afresh(member?: string): Promise<readonly RehearsedLogin[]> {
     const isAsked = (name: string): boolean => name === (member ?? name)
     const asked = this.#currentPeers().filter((peer) => isAsked(peer.member.name))
-    await Promise.all(asked.map((peer) => this.#try(peer)))
+    await Promise.all(asked.map((peer) => this.#startOrJoinLogin(peer)))
     return this.logins.filter((one) => isAsked(one.member))
   }
 
@@ -86,8 +87,8 @@ export class Rehearsal {
     const peers = this.#currentPeers()
     const role = memory.store.view && leaderMember(memory.store.view)?.data.role
     if (role !== 'primary' && role !== 'standby_leader') return {}
-    await Promise.all(peers.filter(({ dueAt }) => dueAt <= clock.now()).map((peer) => this.#try(peer)))
-    await this.#noticeRoleChange(peers.filter(({ last }) => last.isBadPassword))
+    await Promise.all(peers.filter(({ dueAt }) => dueAt <= clock.now()).map((peer) => this.#startOrJoinLogin(peer)))
+    await this.#retryAfterAlterRole(peers.filter(({ last }) => last.isBadPassword))
     const leftMs = Math.min(...peers.map(({ dueAt }) => elapsedMs(clock.now(), dueAt)))
     // Waiting for the next cycle would make the minute longer by up to `loop_wait`.
     return leftMs < memory.settings.loopWaitMs ? { repeatMs: Math.max(1, Math.ceil(leftMs)) } : {}
@@ -98,17 +99,17 @@ export class Rehearsal {
     const { name, clock, memory } = this.#parts.ha
     const { view } = memory.store
     if (!view) return [...this.#peers.values()]
-    const dueAt = later(clock.now(), FIRST_MS)
+    const dueAt = later(clock.now(), FIRST_DELAY_MS)
     const peers = possibleUpstreams(view, name).map((member): Peer => {
       const known = this.#peers.get(member.name)
       if (known?.member.data.connUrl === member.data.connUrl) return Object.assign(known, { member })
-      return { member, last: PENDING, triedAt: null, dueAt, failures: 0, running: null }
+      return { member, last: NOT_TRIED, triedAt: null, dueAt, failures: 0, running: null }
     })
     this.#peers = new Map(peers.map((peer) => [peer.member.name, peer]))
     return peers
   }
 
-  #try(peer: Peer): Promise<void> {
+  #startOrJoinLogin(peer: Peer): Promise<void> {
     peer.running ??= this.#logIn(peer).finally(() => (peer.running = null))
     return peer.running
   }
@@ -132,8 +133,8 @@ export class Rehearsal {
     const { postgresql } = config()
     // A member that does not publish its access rules is assumed to be configured like this one.
     const rules = accessRulesOf(member)
-    const isByRole = rules === null ? hasAccessByRole(postgresql) : rules === BY_ROLE
-    if (isByRole && !(view && lockOwner(view) === member.name)) return NOT_TESTABLE
+    const dependsOnRole = rules === null ? hasAccessByRole(postgresql) : rules === BY_ROLE
+    if (dependsOnRole && !(view && lockOwner(view) === member.name)) return NOT_TESTABLE
     const keywords = upstreamKeywords({ kind: 'member', member }, postgresql.replication, config())
     if (!keywords) return { outcome: 'untried', error: 'the member publishes no address' }
     return withBudget(ha.clock, withDistance(LOGIN_MS, 'login', this.#parts), signal, (budget) =>
@@ -142,7 +143,7 @@ export class Rehearsal {
   }
 
   /** An ALTER ROLE reaches this server by replication, so a repaired password is noticed without another refused login. */
-  async #noticeRoleChange(refused: readonly Peer[]): Promise<void> {
+  async #retryAfterAlterRole(refused: readonly Peer[]): Promise<void> {
     const { config, sql, signal } = this.#parts
     const before = this.#roleVersion
     this.#roleVersion = null

@@ -1,7 +1,7 @@
 /*
  * The DCS says only what each member last published, so it shows neither a dead agent nor a second primary. For the dashboard, `status` and the
- * metrics, the member that gets the request therefore asks every other member, and passes the answers to the pure `stateOf`. The JSON document
- * names that reporting member as `teller`. `control.insight` is the agent's port for these questions (ports/insight.ts).
+ * metrics, the member that gets the request therefore asks every other member (a *survey*), and passes the answers to the pure `stateOf`. The JSON
+ * document names that reporting member as `teller`. `control.insight` is the agent's port for these questions (ports/insight.ts).
  *
  * Concurrent requests share one survey. So its questions run under `onItsOwn`, which gives them a deadline, but does not cancel them when the first
  * client disconnects.
@@ -26,6 +26,7 @@ import { memberDocument } from './member.ts'
 
 /** A member that has not answered within this time, plus that of the network, counts as silent. */
 const ASK_LIMIT_MS = 1_500
+/** The least time limit for a new session with PostgreSQL or the DCS, and the part of it that is not spent on the network. */
 const SERVER_LIMIT_MS = 800
 const SERVER_WORK_MS = 300
 /** All requests within this time get the same answer, so sixteen open pages cost as much as one. */
@@ -62,11 +63,11 @@ interface Answered {
 /** Asks all members for their state and combines the answers, for the dashboard and `status`. Nothing runs here between requests. */
 export class Dashboard {
   readonly commits = new CommitWatch()
-  readonly #heardAt = new Map<string, Instant>()
+  readonly #lastAnswerAt = new Map<string, Instant>()
   readonly #silences = new Map<string, Silence>()
   readonly viewers = new Viewers()
   #lastSurvey: LastSurvey | null = null
-  #shared: { readonly at: Instant; readonly document: Promise<string | null> } | null = null
+  #cached: { readonly at: Instant; readonly document: Promise<string | null> } | null = null
 
   /**
    * Returns the cluster's state as JSON.
@@ -74,11 +75,11 @@ export class Dashboard {
    */
   document(call: ReadingCall): Promise<string | null> {
     const now = call.clock.now()
-    if (this.#shared && elapsedMs(this.#shared.at, now) < SHARED_FOR_MS) return this.#shared.document
+    if (this.#cached && elapsedMs(this.#cached.at, now) < SHARED_FOR_MS) return this.#cached.document
     const document = this.#survey(call).then(
       (state) => state && JSON.stringify({ ...state, access: 'dcs' in call.control ? call.access : 'read-only' }),
     )
-    this.#shared = { at: now, document }
+    this.#cached = { at: now, document }
     return document
   }
 
@@ -91,8 +92,8 @@ export class Dashboard {
     const seen = this.#lastSurvey
     this.document(call).catch((error: unknown) => call.log.error('The members could not be asked', error))
     if (!seen || elapsedMs(seen.at, call.clock.now()) > ANSWERS_VALID_MS || seen.members.length < 2) return null
-    const able = seen.members.filter(({ takeover }) => takeover?.can && !takeover.onlyBySwitchover).length
-    return able === 0 && seen.members.some(({ takeover }) => takeover?.unknown) ? null : able
+    const canTakeOver = seen.members.filter(({ takeover }) => takeover?.can && !takeover.onlyBySwitchover).length
+    return canTakeOver === 0 && seen.members.some(({ takeover }) => takeover?.unknown) ? null : canTakeOver
   }
 
   /**
@@ -140,6 +141,7 @@ export class Dashboard {
     const lostMembers = control.insight.lostMembers()
     for (const lost of lostMembers) known.set(lost.name, { apiUrl: lost.apiUrl, silentForMs: lost.goneForMs })
     const limitMs = withDistance(ASK_LIMIT_MS, 'request', control.insight)
+    // Former primaries that still take writes beside the leader.
     const strays = onItsOwn(
       call,
       Math.max(limitMs, serverLimitMs(call)),
@@ -233,14 +235,14 @@ export class Dashboard {
     const { report } = answer
     const now = clock.now()
     if (report && reply.kind === 'answered') {
-      if (this.#heardAt.size >= REMEMBERED_MAX) this.#heardAt.clear()
-      this.#heardAt.set(name, now)
+      if (this.#lastAnswerAt.size >= REMEMBERED_MAX) this.#lastAnswerAt.clear()
+      this.#lastAnswerAt.set(name, now)
       this.#silences.delete(name)
       return { seen: { name, apiUrl, report, silentBecause: null, silentForMs: null }, document: reply.body }
     }
     const refusal = reply.kind === 'answered' && reply.status === 503 ? inOneLine(reply.body, REASON_MAX) : ''
     const silentBecause = reply.kind === 'silent' ? reply.reason : refusal || 'its answer can not be understood'
-    const { since, isLowerBound } = this.#silence(name, now, silentForMs)
+    const { since, isLowerBound } = this.#updateSilence(name, now, silentForMs)
     const silence = { silentForMs: elapsedMs(since, now) || null, maySilenceBeLonger: isLowerBound }
     return { seen: { name, apiUrl, report: null, silentBecause, ...silence }, document: null }
   }
@@ -250,13 +252,13 @@ export class Dashboard {
    * otherwise it may have been up in between.
    * @param byKeyMs for how long the member's key in the DCS has shown no sign of its agent, or 0 if the key tells nothing
    */
-  #silence(name: string, now: Instant, byKeyMs: number): Silence {
-    const heardMsAgo = elapsedMs(this.#heardAt.get(name) ?? LONG_AGO, now)
+  #updateSilence(name: string, now: Instant, byKeyMs: number): Silence {
+    const heardMsAgo = elapsedMs(this.#lastAnswerAt.get(name) ?? LONG_AGO, now)
     const last = this.#silences.get(name)
-    const open = last && elapsedMs(last.askedAt, now) < ANSWERS_VALID_MS ? last : null
+    const ongoing = last && elapsedMs(last.askedAt, now) < ANSWERS_VALID_MS ? last : null
     const knownMs = heardMsAgo < POLLING_GAP_MS ? heardMsAgo : Math.min(byKeyMs, heardMsAgo)
-    const since = later(now, -Math.max(knownMs, elapsedMs(open?.since ?? now, now)))
-    const silence = { since, askedAt: now, isLowerBound: knownMs === 0 && (open?.isLowerBound ?? true) }
+    const since = later(now, -Math.max(knownMs, elapsedMs(ongoing?.since ?? now, now)))
+    const silence = { since, askedAt: now, isLowerBound: knownMs === 0 && (ongoing?.isLowerBound ?? true) }
     if (this.#silences.size >= REMEMBERED_MAX) this.#silences.clear()
     this.#silences.set(name, silence)
     return silence

@@ -2,7 +2,10 @@ import type { MemberStatus } from '../../ports/control.ts'
 import { spacedJson } from '../spaced-json.ts'
 import { type Look, statusDocument, takePicture } from './picture.ts'
 
-/** Says for each field whether the status document shows it. The fields that are not shown change all the time, and must not invalidate the cache. */
+/**
+ * Says for each field whether the status document (the body of `GET /patroni` and of the health checks) shows it. A change of any other field must
+ * not invalidate the cache.
+ */
 const IS_SHOWN: Readonly<Record<keyof MemberStatus, boolean>> = {
   name: true,
   scope: true,
@@ -55,18 +58,19 @@ const SHOWN = (Object.keys(IS_SHOWN) as (keyof MemberStatus)[]).filter((key) => 
 
 /** Caches the serialized status document, because thousands of health checks may ask between two changes of this member. */
 export class StatusText {
-  #kept: { readonly status: MemberStatus; readonly look: Look; readonly text: string } | null = null
+  #cached: { readonly status: MemberStatus; readonly look: Look; readonly text: string } | null = null
 
+  /** Returns the document for the agent's `status` and for `look`, the result of the last status query to PostgreSQL. */
   of(status: MemberStatus, look: Look): string {
-    if (this.#kept && isSameLook(this.#kept.look, look) && isSameStatus(this.#kept.status, status))
-      return this.#kept.text
+    if (this.#cached && isSameQueryResult(this.#cached.look, look) && isSameStatus(this.#cached.status, status))
+      return this.#cached.text
     const text = spacedJson(statusDocument(takePicture(status, look)))
-    this.#kept = { status, look, text }
+    this.#cached = { status, look, text }
     return text
   }
 }
 
-function isSameLook(one: Look, other: Look): boolean {
+function isSameQueryResult(one: Look, other: Look): boolean {
   if (one.kind === 'observed' && other.kind === 'observed') return one.observation === other.observation
   return one.kind === other.kind
 }
@@ -78,11 +82,11 @@ function isSameLook(one: Look, other: Look): boolean {
 function isSameStatus(one: MemberStatus, other: MemberStatus): boolean {
   return (
     one === other ||
-    SHOWN.every((key) => one[key] === other[key] || (IS_SMALL.has(key) && isSame(one[key], other[key])))
+    SHOWN.every((key) => one[key] === other[key] || (COMPARED_BY_VALUE.has(key) && isDeepEqual(one[key], other[key])))
   )
 }
 
-const IS_SMALL: ReadonlySet<keyof MemberStatus> = new Set([
+const COMPARED_BY_VALUE: ReadonlySet<keyof MemberStatus> = new Set([
   'effectiveTags',
   'pendingRestart',
   'scheduledRestart',
@@ -92,7 +96,7 @@ const IS_SMALL: ReadonlySet<keyof MemberStatus> = new Set([
 ])
 
 /** Compares two values deeply. A different order of keys is a difference, because it changes the serialized status document. */
-function isSame(one: unknown, other: unknown): boolean {
+function isDeepEqual(one: unknown, other: unknown): boolean {
   if (one === other) return true
   if (typeof one !== 'object' || typeof other !== 'object' || one === null || other === null) return false
   const keys = Object.keys(one)
@@ -100,6 +104,6 @@ function isSame(one: unknown, other: unknown): boolean {
   return (
     keys.length === others.length &&
     Array.isArray(one) === Array.isArray(other) &&
-    keys.every((key, i) => key === others[i] && isSame(one[key as never], other[key as never]))
+    keys.every((key, i) => key === others[i] && isDeepEqual(one[key as never], other[key as never]))
   )
 }

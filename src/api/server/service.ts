@@ -10,7 +10,7 @@ import type { Connections } from './connections.ts'
 import type { HeaderSettings } from './headers.ts'
 import type { UnreadAnswers } from './unread.ts'
 
-/** All requests share this state. A reload replaces the configuration as a whole. */
+/** The state of the REST server that all requests share. A reload replaces the configuration as a whole. */
 export interface Transport {
   readonly version: string
   readonly clock: Clock
@@ -19,6 +19,7 @@ export interface Transport {
   readonly openApi: () => Promise<Buffer | null>
   readonly page: () => Promise<Buffer | null>
   readonly connections: Connections
+  /** Tracks the answers that clients have not read yet. */
   readonly unread: UnreadAnswers
   /** The size of all request bodies that are being read. */
   bodyBytes: number
@@ -32,6 +33,7 @@ export interface Transport {
   readonly waiting: Set<AbortController>
 }
 
+/** Adds what the handlers need of the agent. */
 export interface Service<Control extends ReadingControl = AgentControl> extends Transport {
   readonly control: Control
   readonly observer: Observer

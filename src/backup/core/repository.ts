@@ -101,7 +101,7 @@ export function parseRepository(text: string, major?: string, wanted?: number): 
   const isOneBroken = repos.some(({ problem }) => problem !== null)
   const configured = repos.map(({ key }) => `repo${key}`).join(', ')
   const walFolders = usable.flatMap(({ key, database: own }) => (own ? [walFolder(key, own)] : []))
-  const earlier = usable.flatMap((repo) => earlierIn(stanza, repo, repos.length > 1))
+  const earlier = usable.flatMap((repo) => earlierDatabases(stanza, repo, repos.length > 1))
   return {
     backups: usable
       .flatMap((repo) =>
@@ -140,10 +140,10 @@ interface PgBackRestRepo {
 function readRepo(stanza: JsonObject, repository: JsonObject, major: string | undefined): PgBackRestRepo {
   const key = Number(repository['key'] ?? 1)
   const status = isObject(repository['status']) ? repository['status'] : {}
-  const databases = objects(stanza['db']).filter((one) => isIn(key, one))
+  const databases = objects(stanza['db']).filter((one) => isInRepo(key, one))
   const database = databases.findLast(({ version }) => version === major) ?? databases.at(-1)
   // After the rollback of an upgrade, pgBackRest lists the old system identifier twice, under two database numbers.
-  const same = databases.filter((one) =>
+  const currentEntries = databases.filter((one) =>
     major === undefined ? one === database : one['system-id'] === database?.['system-id'],
   )
   const code = Number(status['code'] ?? 0)
@@ -151,13 +151,13 @@ function readRepo(stanza: JsonObject, repository: JsonObject, major: string | un
   return {
     key,
     database,
-    otherDatabases: databases.filter((one) => !same.includes(one)),
-    backups: backupsOf(stanza, key, same),
+    otherDatabases: databases.filter((one) => !currentEntries.includes(one)),
+    backups: backupsOf(stanza, key, currentEntries),
     problem: isUsable ? null : inOneLine(textForm(status['message']), 200),
   }
 }
 
-function isIn(key: number, database: JsonObject): boolean {
+function isInRepo(key: number, database: JsonObject): boolean {
   return (database['repo-key'] ?? 1) === key
 }
 
@@ -165,12 +165,12 @@ function backupsOf(stanza: JsonObject, key: number, databases: readonly JsonObje
   const ids = new Set(databases.map(({ id }) => id))
   return objects(stanza['backup'])
     .slice(-BACKUPS_MAX)
-    .filter(({ database }) => isObject(database) && isIn(key, database) && ids.has(database['id']))
+    .filter(({ database }) => isObject(database) && isInRepo(key, database) && ids.has(database['id']))
     .flatMap((one) => parseBackup(one) ?? [])
 }
 
 /** @param isOneOfSeveral sets `onlyRepository` on the backups, because another repository may use the same database number for another database */
-function earlierIn(
+function earlierDatabases(
   stanza: JsonObject,
   { key, otherDatabases }: PgBackRestRepo,
   isOneOfSeveral: boolean,

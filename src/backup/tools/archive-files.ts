@@ -1,16 +1,20 @@
+/*
+ * Lists the WAL archive and fetches single segments with pgBackRest or WAL-G, so that the agent can find gaps in the archive and compute the recovery
+ * window.
+ */
 import { join } from 'node:path'
 import { runTool, type ToolOptions, type ToolOutcome } from '../../pg-tools/tool.ts'
 import type { Repository } from '../core/repository.ts'
 import type { ArchivedFile } from '../core/wal-archive.ts'
 
-type Places = Pick<Repository, 'walFolders'>
+type WalLocation = Pick<Repository, 'walFolders'>
 
 /** Reads the WAL archive of a repository. Nothing here writes to it. */
 export interface ArchiveFiles {
-  list(places: Places, onFile: (file: ArchivedFile) => void, signal: AbortSignal): Promise<ToolOutcome>
+  list(location: WalLocation, onFile: (file: ArchivedFile) => void, signal: AbortSignal): Promise<ToolOutcome>
   /** @param dataDir the data directory of a member on this host, without which pgBackRest delivers no segment */
   segment(
-    places: Places,
+    location: WalLocation,
     request: { readonly name: string; readonly folder: string; readonly dataDir: string | null },
     signal: AbortSignal,
   ): Promise<ToolOutcome>
@@ -49,7 +53,8 @@ export function parseWalGLine(line: string): ArchivedFile | null {
   return name === undefined || Number.isNaN(archivedMs) ? null : { name, bytes: Number(bytes), archivedMs }
 }
 
-function listing(signal: AbortSignal, read: (line: string) => void): ToolOptions {
+/** The options for a tool whose output is passed to `read` instead of being collected. */
+function listingOptions(signal: AbortSignal, read: (line: string) => void): ToolOptions {
   const onOutputLine = (line: string): boolean => {
     read(line)
     return true
@@ -59,7 +64,7 @@ function listing(signal: AbortSignal, read: (line: string) => void): ToolOptions
 
 /** Reads all repositories of pgBackRest as one archive, because recovery takes each file from any of them. */
 export function pgBackRestFiles(command: readonly string[], stanza: string): ArchiveFiles {
-  const run = (repository: number, words: readonly string[], options: ToolOptions): Promise<ToolOutcome> =>
+  const run = (repository: number, args: readonly string[], options: ToolOptions): Promise<ToolOutcome> =>
     runTool(
       [
         ...command,
@@ -67,24 +72,24 @@ export function pgBackRestFiles(command: readonly string[], stanza: string): Arc
         '--log-level-console=off',
         '--log-level-stderr=warn',
         `--repo=${repository}`,
-        ...words,
+        ...args,
       ],
       options,
     )
   return {
     async list({ walFolders = [] }, onFile, signal) {
       for (const { repository, id } of walFolders) {
-        const words = ['--output=json', '--recurse', 'repo-ls', `archive/${stanza}/${id}`]
-        const outcome = await run(repository, words, listing(signal, repoLsReader(onFile)))
+        const args = ['--output=json', '--recurse', 'repo-ls', `archive/${stanza}/${id}`]
+        const outcome = await run(repository, args, listingOptions(signal, repoLsReader(onFile)))
         if (outcome.kind === 'failed') return outcome
       }
       return DONE
     },
     async segment({ walFolders = [] }, { name, folder, dataDir }, signal) {
       let outcome: ToolOutcome = { kind: 'failed', reason: 'this host has no data directory of the cluster' }
-      const words = [`--pg1-path=${dataDir}`, '--no-archive-async', 'archive-get', name, join(folder, name)]
+      const args = [`--pg1-path=${dataDir}`, '--no-archive-async', 'archive-get', name, join(folder, name)]
       for (const { repository } of dataDir === null ? [] : walFolders) {
-        outcome = await run(repository, words, { limitMs: FILE_LIMIT_MS, signal })
+        outcome = await run(repository, args, { limitMs: FILE_LIMIT_MS, signal })
         if (outcome.kind === 'done') break
       }
       return outcome
@@ -96,15 +101,15 @@ export function walGFiles(command: readonly string[]): ArchiveFiles {
   // With a higher concurrency, WAL-G leaves processes behind that fetch the following segments.
   const env = { WALG_DOWNLOAD_CONCURRENCY: '1' }
   return {
-    list: (_places, onFile, signal) =>
+    list: (_location, onFile, signal) =>
       runTool(
         [...command, 'st', 'ls', 'wal_005/'],
-        listing(signal, (line) => {
+        listingOptions(signal, (line) => {
           const file = parseWalGLine(line)
           if (file) onFile(file)
         }),
       ),
-    segment: (_places, { name, folder }, signal) =>
+    segment: (_location, { name, folder }, signal) =>
       runTool([...command, 'wal-fetch', name, join(folder, name)], { limitMs: FILE_LIMIT_MS, signal, env }),
   }
 }

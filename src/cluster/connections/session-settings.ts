@@ -1,6 +1,7 @@
 /*
- * The settings of every session that Matriarch or one of its tools opens for its own work. They are sent with the login, so they take
- * precedence over the defaults of the server, the database and the role, and already apply to a login trigger.
+ * The settings of every session that Matriarch or one of its tools opens for its own work. A site's default, such as a short `statement_timeout` or
+ * another `search_path`, must not break those sessions. The settings are sent with the login, so they take precedence over the defaults of the
+ * server, the database and the role, and already apply to a login trigger.
  *
  * They also hide the server's values from that session: read those with `SERVER_SETTINGS`, not from pg_settings.
  */
@@ -26,7 +27,7 @@ const ESSENTIAL: Settings = {
  * Maps a major version to the settings that are sent to servers of that version or later. TimeZone is not set, because the REST API shows times in
  * the server's zone.
  */
-const SINCE: Readonly<Record<number, Settings>> = {
+const SETTINGS_BY_VERSION: Readonly<Record<number, Settings>> = {
   0: {
     ...ESSENTIAL,
     default_transaction_read_only: 'off',
@@ -53,7 +54,9 @@ const SINCE: Readonly<Record<number, Settings>> = {
  * PostgreSQL 17 on sets `event_triggers = off`, so that no login trigger fires.
  */
 export function sessionSettings({ major, isSuperuser, inherits = [] }: SessionTarget): Settings {
-  const known = Object.entries(SINCE).flatMap(([since, some]) => (Number(since) <= major ? Object.entries(some) : []))
+  const known = Object.entries(SETTINGS_BY_VERSION).flatMap(([since, some]) =>
+    Number(since) <= major ? Object.entries(some) : [],
+  )
   const common = Object.fromEntries(known.filter(([name]) => !inherits.includes(name)))
   // Only a superuser can turn login triggers off. Sessions of other users write nothing themselves, but a login trigger may write in them. They get
   // `synchronous_commit = local`, so that such a write does not wait for a standby. They also keep their default `role`, from which their privileges

@@ -19,7 +19,7 @@ import type { StoredValue, Version } from './stored.ts'
 /** One finished timeline in the `history` key. Records that old agents wrote lack the time and the leader. */
 export interface HistoryRecord {
   readonly timeline: Timeline
-  /** This is the switchpoint as the history file has it. A later PITR may have undone it, so `switchesIn` gives the real ends. */
+  /** The switchpoint as the history file has it. A later PITR may have forked before this LSN; `switchesIn` corrects for that. */
   readonly lsn: Lsn
   readonly reason: string
   readonly at: string | null
@@ -78,19 +78,19 @@ export function clusterTimeline(history: History | null): Timeline {
 }
 
 /** The reason in the record of a timeline number that a promotion has skipped, because a lost member may have used that number already. */
-const PASSED_OVER = 'passed over, the number may be in use elsewhere'
+const SKIPPED_REASON = 'passed over, the number may be in use elsewhere'
 
 /**
  * Whether the cluster skipped the timeline number `own`. A server on that timeline has diverged at any position, because the cluster was never on
  * it.
  */
 export function isPassedOver(history: History | null, own: number | null): boolean {
-  return history?.records?.some((record) => record.timeline === own && record.reason === PASSED_OVER) ?? false
+  return history?.records?.some((record) => record.timeline === own && record.reason === SKIPPED_REASON) ?? false
 }
 
 /** The last timeline before `current` that the cluster has really been on, as far as the history tells. */
 export function parentTimeline(history: History | null, current: Timeline): Timeline {
-  const real = history?.records?.findLast((record) => record.timeline < current && record.reason !== PASSED_OVER)
+  const real = history?.records?.findLast((record) => record.timeline < current && record.reason !== SKIPPED_REASON)
   return real?.timeline ?? timeline(1)
 }
 
@@ -103,8 +103,11 @@ export function withPassedOver(switches: readonly TimelineSwitch[], current: Tim
   return asWritten(switches).flatMap((one, i) => {
     const count = (switches[i + 1]?.timeline ?? current) - one.timeline - 1
     if (count <= 0 || count > MOST_PASSED_OVER) return [one]
-    const passed = Array.from({ length: count }, (_, k) => timeline(one.timeline + 1 + k))
-    return [one, ...passed.map((number) => ({ timeline: number, switchpoint: one.switchpoint, reason: PASSED_OVER }))]
+    const skipped = Array.from({ length: count }, (_, k) => timeline(one.timeline + 1 + k))
+    return [
+      one,
+      ...skipped.map((number) => ({ timeline: number, switchpoint: one.switchpoint, reason: SKIPPED_REASON })),
+    ]
   })
 }
 
@@ -124,8 +127,9 @@ export function sharedWalEnd(
   const records = switchesIn(history)
   const ends = (ownHistory ?? []).flatMap((switched) => {
     const left = records.find((record) => record.timeline === switched.timeline)
-    const isOther = left && (left.written ?? left.switchpoint) !== (switched.written ?? switched.switchpoint)
-    return isOther ? [left.switchpoint, switched.switchpoint] : []
+    // `written` is the switchpoint before the correction for a later PITR.
+    const differs = left && (left.written ?? left.switchpoint) !== (switched.written ?? switched.switchpoint)
+    return differs ? [left.switchpoint, switched.switchpoint] : []
   })
   if (own !== UNKNOWN_TIMELINE && own < clusterTimeline(history)) {
     const left = records.findLast((record) => record.timeline <= own) ?? records[0]

@@ -37,8 +37,8 @@ export const witnessAddress = (url: string): string | null =>
   url.startsWith(WITNESS_SCHEME) ? url.slice(WITNESS_SCHEME.length) : null
 
 /**
- * The session of the primary's lease guard on a voter's PostgreSQL, by its backend and its `application_name`. During the agent grace the guard
- * renews the peer lease by statements in this session, the echoes.
+ * The session of the primary's lease guard on a voter's PostgreSQL, by its backend and its `application_name`. While agents are stalled, the guard
+ * renews the peer lease by statements in this session, the *echoes*, for up to `fast_failover_agent_grace`.
  */
 export type EchoSession = { readonly pid: number; readonly name: string }
 

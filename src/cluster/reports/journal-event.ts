@@ -4,11 +4,12 @@ import type { FailoverBlocker, StallCause } from './progress.ts'
 import type { HandoverReason } from './routing.ts'
 
 /**
- * The steps of a cycle that the journal keeps, by kind and name, each with its details.
+ * The journal records what each cycle has seen, asked, decided and done, so that `matriarchctl why` can explain an incident. These types list those
+ * steps by kind and name, each with its details.
  *
- * These names and details are stored in files and served by `GET /journal`, where other versions read them. `matriarchctl why` prints a
- * step that it does not know unchanged. So you may add names and details, but must not change the meaning of old ones.
- * Positions are WAL offsets in bytes, and fields that end in `Ms` are milliseconds.
+ * The names and details are stored in files and served by `GET /journal`, where other versions read them. `matriarchctl why` prints a step that it
+ * does not know unchanged. So you may add names and details, but must not change the meaning of old ones. Positions are WAL offsets in bytes, and
+ * fields that end in `Ms` are milliseconds.
  */
 
 /** What the agent noticed. A step of type `null` has no details. */
@@ -40,7 +41,10 @@ export type Seen = {
   readonly 'promotion stalled': { readonly stalledMs: number; readonly pendingBytes: number }
   /** The server has left recovery. This is recorded only after a slow promotion, whose long action had already stopped waiting for it. */
   readonly 'promotion finished': null
-  /** This member has yet to do its part of `demote-cluster --rejoin`. `isFirst`: so have all. `hasNewLeader`: a member that has done it leads. */
+  /**
+   * This member has not yet set its data aside for `demote-cluster --rejoin`. `isFirst`: no other member has either. `hasNewLeader`: a member that
+   * has done so is the leader.
+   */
   readonly 'rejoin of the site': { readonly isFirst: boolean; readonly hasNewLeader: boolean }
   readonly 'store unreachable': { readonly reason: string }
   readonly 'PostgreSQL is not running': {
@@ -86,7 +90,7 @@ type StallDetail = { readonly cause: StallCause; readonly forMs: number; readonl
 export const RESTART_PURPOSES = ['restore', 'failed-restore'] as const
 export type RestartPurpose = (typeof RESTART_PURPOSES)[number]
 
-/** What the agent asked of the store. */
+/** The agent's requests for the leader lock. */
 export type Asked = {
   readonly 'acquire lock': StoreAnswer
   /** The member that has just bootstrapped the cluster takes the lock this way. */
@@ -164,6 +168,7 @@ export type Done = {
   readonly clone: { readonly source: string; readonly cloned: boolean }
   readonly pg_rewind: { readonly source: string; readonly outcome: string; readonly reason?: string }
   readonly 'save diverged WAL': DivergedWal
+  /** WAL of this member that the leader lacks is discarded. */
   readonly 'throw away WAL': {
     readonly timeline: number
     readonly from: number | null
@@ -181,6 +186,7 @@ export type Done = {
   /** This cluster is the old or the new cluster of a major upgrade, and was opened or closed to clients. */
   readonly 'admit clients': { readonly isOpen: boolean }
   readonly 'keep the data': { readonly because: string }
+  /** The primary has lost the DCS, and has asked the members whether it may go on. `end failsafe` releases them from that consent. */
   readonly 'ask failsafe': { readonly asked: readonly string[]; readonly accepted: readonly string[] }
   readonly 'end failsafe': { readonly asked: readonly string[]; readonly released: readonly string[] }
   readonly 'write sync key': {

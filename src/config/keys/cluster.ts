@@ -1,3 +1,7 @@
+/*
+ * The dynamic configuration in the settings table (key.ts), from which defaults, validation and the reference page derive. A row is `name:
+ * [description, options]`, and the second argument of `section` says what makes a new value take effect.
+ */
 import { BACKUP_SETTINGS } from '../../cluster/settings/backup-plan.ts'
 import { DEFAULT_LOCKS } from '../../cluster/settings/lock-table.ts'
 import type { FileRule, Setting } from '../../cluster/settings/setting.ts'
@@ -6,8 +10,9 @@ import { boolean, booleanLike, type Check, INT_MAX, port, text, whole } from '..
 import { type Key, section } from './key.ts'
 import { lines, toolOptions } from './postgresql.ts'
 
-const backends = whole(0, 262143)
+const processCount = whole(0, 262143)
 
+/** Converts the rows from which the agent reads its cluster settings (setting-table.ts) into keys of this table. */
 function settingKeys(path: string, rows: Readonly<Record<string, Setting>>): readonly Key[] {
   return Object.entries(rows).map(([name, row]) => ({
     path: `${path}.${name}`,
@@ -139,7 +144,7 @@ export const CLUSTER_KEYS: readonly Key[] = [
     ],
     hot_standby: ['Standbys answer queries; always on.', { default: 'on', type: 'boolean' }],
     max_connections: ['Maximum concurrent connections.', { default: 100, check: whole(1, 262143) }],
-    max_wal_senders: ['Maximum WAL sender processes.', { default: 10, check: backends }],
+    max_wal_senders: ['Maximum WAL sender processes.', { default: 10, check: processCount }],
     wal_keep_segments: [
       'WAL files that are kept, before PostgreSQL 13.',
       { default: 8, change: 'reload', schema: { type: 'integer', minimum: 1 } },
@@ -148,14 +153,14 @@ export const CLUSTER_KEYS: readonly Key[] = [
       'WAL that is kept, from PostgreSQL 13 on; at least 16MB.',
       { default: '128MB', change: 'reload', type: 'string' },
     ],
-    max_prepared_transactions: ['Maximum prepared transactions.', { default: 0, check: backends }],
+    max_prepared_transactions: ['Maximum prepared transactions.', { default: 0, check: processCount }],
     max_locks_per_transaction: [
       'Lock table size per transaction. PostgreSQL 19 needs twice the value for the same number of locks, so a new cluster on 19 gets 128 in its dynamic configuration.',
       { default: DEFAULT_LOCKS, check: whole(10, INT_MAX) },
     ],
     track_commit_timestamp: ['Records commit timestamps.', { default: 'off', type: 'boolean' }],
-    max_replication_slots: ['Maximum replication slots.', { default: 10, check: backends }],
-    max_worker_processes: ['Maximum background workers.', { default: 8, check: backends }],
+    max_replication_slots: ['Maximum replication slots.', { default: 10, check: processCount }],
+    max_worker_processes: ['Maximum background workers.', { default: 8, check: processCount }],
     wal_log_hints: ['Hint bits are written to the WAL, as pg_rewind needs it.', { default: 'on', type: 'boolean' }],
   }),
 ]

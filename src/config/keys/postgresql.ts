@@ -1,10 +1,15 @@
+/*
+ * The sections `postgresql` and `bootstrap` of the settings table (key.ts), from which defaults, validation and the reference page derive. A row is
+ * `name: [description, options]`. The second argument of `section`, or a row's `change`, says what makes a new value take effect: a reload, or a
+ * restart of PostgreSQL or of the agent. `otherwise` describes a default that is not a constant.
+ */
 import { isObject } from '../../cluster/text/json.ts'
 import { described, dictionary, either, list, schemaOf, string, strings, whole } from '../validation/check.ts'
 import { address, listen } from '../validation/network.ts'
 import { binary, binDir, dataDir } from '../validation/server-files.ts'
 import { type Key, section, sectionWithVariables } from './key.ts'
 
-const OPTIONS = { type: ['array', 'object'], items: { type: ['string', 'object'] } } as const
+const TOOL_OPTIONS_SCHEMA = { type: ['array', 'object'], items: { type: ['string', 'object'] } } as const
 
 /** Accepts a list of lines, or one text that may hold several lines. */
 export const lines = described((value, context) => (typeof value === 'string' ? [] : strings(value, context)), {
@@ -16,21 +21,23 @@ export const toolOptions = described((value, context) => (isObject(value) ? [] :
 })
 
 const ROLES = { primary: 'a primary', replica: 'a replica', standby_leader: 'a standby leader' }
-const forRoles = (key: string, meaning: (role: string) => string, type: 'mapping' | 'strings'): readonly Key[] =>
+/** Builds the variants of a key that apply only in one role, such as `pg_hba_replica`. */
+const keysPerRole = (key: string, meaning: (role: string) => string, type: 'mapping' | 'strings'): readonly Key[] =>
   section(
     'postgresql',
     'reload',
     Object.fromEntries(Object.entries(ROLES).map(([role, words]) => [`${key}_${role}`, [meaning(words), { type }]])),
   )
 
-const user = (name: string, whose: string, fallback: string): readonly Key[] =>
+/** Builds the keys of one user under `postgresql.authentication`. `fallback` describes its defaults, and is empty if it has none. */
+const userKeys = (name: string, whose: string, fallback: string): readonly Key[] =>
   sectionWithVariables(`postgresql.authentication.${name}`, 'reload', {
     username: [`User name ${whose}.`, { mandatory: true, ...(fallback !== '' && { otherwise: fallback }) }],
     password: ['Its password.', fallback === '' ? { otherwise: 'none is sent' } : { otherwise: fallback }],
-    ...Object.fromEntries(LIBPQ.map(([key, meaning]) => [key, [meaning, { type: 'string' }]] as const)),
+    ...Object.fromEntries(LIBPQ_KEYS.map(([key, meaning]) => [key, [meaning, { type: 'string' }]] as const)),
   })
 
-const LIBPQ: readonly (readonly [string, string])[] = [
+const LIBPQ_KEYS: readonly (readonly [string, string])[] = [
   ['sslmode', 'As in libpq: `disable`, `allow`, `prefer`, `require`, `verify-ca`, `verify-full`.'],
   ['sslcert', 'As in libpq: file with the client certificate.'],
   ['sslkey', 'As in libpq: file with its key.'],
@@ -103,7 +110,7 @@ export const POSTGRESQL_KEYS: readonly Key[] = [
   ...section('postgresql.parameters', 'PostgreSQL', {
     unix_socket_directories: 'Where its Unix sockets are.',
   }),
-  ...forRoles('parameters', (role) => `Parameters over those, while this member is ${role}.`, 'mapping'),
+  ...keysPerRole('parameters', (role) => `Parameters over those, while this member is ${role}.`, 'mapping'),
   ...section('postgresql', 'reload', {
     pg_hba: ['The lines of pg_hba.conf.', { otherwise: 'the file stays as it is', check: lines }],
     pg_hosts: [
@@ -112,9 +119,9 @@ export const POSTGRESQL_KEYS: readonly Key[] = [
     ],
     pg_ident: ['The lines of pg_ident.conf.', { otherwise: 'the file stays as it is', check: lines }],
   }),
-  ...forRoles('pg_hba', (role) => `The lines of pg_hba.conf while this member is ${role}.`, 'strings'),
-  ...forRoles('pg_hosts', (role) => `The lines of pg_hosts.conf while this member is ${role}.`, 'strings'),
-  ...forRoles('pg_ident', (role) => `The lines of pg_ident.conf while this member is ${role}.`, 'strings'),
+  ...keysPerRole('pg_hba', (role) => `The lines of pg_hba.conf while this member is ${role}.`, 'strings'),
+  ...keysPerRole('pg_hosts', (role) => `The lines of pg_hosts.conf while this member is ${role}.`, 'strings'),
+  ...keysPerRole('pg_ident', (role) => `The lines of pg_ident.conf while this member is ${role}.`, 'strings'),
   ...section('postgresql', 'reload', {
     custom_conf: ['A file that is included instead of `<name>.base.conf`.', { type: 'string' }],
     recovery_conf: [
@@ -153,13 +160,13 @@ export const POSTGRESQL_KEYS: readonly Key[] = [
     ],
     use_slots: ['Has no effect here: see the dynamic configuration.', { type: 'boolean' }],
   }),
-  ...user(
+  ...userKeys(
     'superuser',
     "of the agent in PostgreSQL. Without it, `PGUSER` or else the name of the agent's operating system user",
     '',
   ),
-  ...user('replication', 'of standbys and base backups', ''),
-  ...user('rewind', 'of pg_rewind', 'those of the superuser'),
+  ...userKeys('replication', 'of standbys and base backups', ''),
+  ...userKeys('rewind', 'of pg_rewind', 'those of the superuser'),
   ...section(
     'postgresql.bin_name',
     'reload',
@@ -195,7 +202,7 @@ export const POSTGRESQL_KEYS: readonly Key[] = [
 export const BOOTSTRAP_KEYS: readonly Key[] = section('bootstrap', 'new cluster', {
   dcs: 'The first dynamic configuration of a new cluster.',
   method: ['Bootstrap method: `initdb`, or the name of a section with a `command`.', { default: 'initdb' }],
-  initdb: ['Options of initdb: a list or a mapping.', { schema: OPTIONS, check: toolOptions }],
+  initdb: ['Options of initdb: a list or a mapping.', { schema: TOOL_OPTIONS_SCHEMA, check: toolOptions }],
   members: [
     'Members that must all be present and empty before a cluster is created, by name or by the host of their REST address. `matriarchctl bootstrap` creates it without the absent ones.',
     { default: [], type: 'strings' },

@@ -14,7 +14,7 @@ export async function ownPorts(document: JsonObject, world: World): Promise<Read
   const dataDir = textAt(document, 'postgresql', 'data_dir')
   const postmaster = dataDir === '' ? null : await world.read(join(dataDir, 'postmaster.pid'))
   const ports = [postmaster?.split('\n')[PORT_LINE]?.trim()]
-  if (await isRunning(document, world)) {
+  if (await isOwnAgentRunning(document, world)) {
     const raft = textAt(document, 'raft', 'bind_addr') || textAt(document, 'raft', 'self_addr')
     for (const address of [textAt(document, 'restapi', 'listen'), raft])
       ports.push(splitHostPort(address, null).port ?? '')
@@ -22,7 +22,7 @@ export async function ownPorts(document: JsonObject, world: World): Promise<Read
   return new Set(ports.filter((port) => port !== undefined && port !== '').map(Number))
 }
 
-async function isRunning(document: JsonObject, world: World): Promise<boolean> {
+async function isOwnAgentRunning(document: JsonObject, world: World): Promise<boolean> {
   const address = textAt(document, 'restapi', 'connect_address')
   const scheme = textAt(document, 'restapi', 'certfile') === '' ? 'http' : 'https'
   const url = `${scheme}://${address}/patroni`

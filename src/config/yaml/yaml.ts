@@ -54,7 +54,7 @@ export interface YamlError {
 const UNPRINTABLE = /[^\t\n\r\x20-\x7e\x85\u00a0-\ud7ff\ue000-\ufefe\uff00-\ufffd\u{10000}-\u{10ffff}]/u
 
 /** Matches a no-break space where text pasted from a web page has them: in the indentation, after a dash or after the colon of a key. */
-const FALSE_BLANK = /^[ -]*(?:\w[\w.-]*:)?[\u00a0\u2007\u202f]/m
+const NO_BREAK_SPACE = /^[ -]*(?:\w[\w.-]*:)?[\u00a0\u2007\u202f]/m
 
 /** No real configuration is longer. The limit matters because the agent renews no lease while it parses. */
 const LENGTH_MAX = 2 ** 21
@@ -103,7 +103,7 @@ export function parseYaml(source: string): YamlDocument | YamlError {
   const first = parsed.errors[0]
   if (first) {
     if (first.message.includes('call stack')) return failed(TOO_DEEP, first.pos[0])
-    const blank = FALSE_BLANK.exec(text)
+    const blank = NO_BREAK_SPACE.exec(text)
     if (blank) return failed('this line has a no-break space where YAML needs an ordinary space', blank.index)
     const offset = first.message.startsWith('Missing closing') ? lastScalarBefore(parsed, first.pos[0]) : first.pos[0]
     return failed(withoutQuotations(first.code, first.message), offset)
@@ -173,7 +173,7 @@ const leaf = (value: unknown): Size => ({ entries: 1, depth: 0, length: typeof v
 class Reader {
   readonly #anchors = new Map<string, Json>()
   /** The position in the text of each entry, for every mapping and list that was built. */
-  readonly #places = new WeakMap<object, Map<string | number, Place>>()
+  readonly #positions = new WeakMap<object, Map<string | number, Position>>()
   readonly #sizes = new WeakMap<object, Size>()
   readonly repeated: { readonly key: string; readonly offset: number }[] = []
   #depth = 0
@@ -188,7 +188,7 @@ class Reader {
   }
 
   /** Enforces the size limits on a list or mapping with its aliases expanded, which is how a walk of it will see it. */
-  #measured<T extends object>(value: T, node: Node): T {
+  #withSizeChecked<T extends object>(value: T, node: Node): T {
     const inner = Object.values(value).map(
       (one) => (typeof one === 'object' && one !== null && this.#sizes.get(one)) || leaf(one),
     )
@@ -217,11 +217,11 @@ class Reader {
   }
 
   /** If there is no entry at `path`, this returns the place of its nearest parent, with `written` set to `null`. */
-  placeOf(root: Json, path: Path, top: number): Place {
-    let place: Place = { offset: top, written: null }
+  placeOf(root: Json, path: Path, top: number): Position {
+    let place: Position = { offset: top, written: null }
     let value: Json | undefined = root
     for (const step of path) {
-      const found = typeof value === 'object' && value !== null ? this.#places.get(value)?.get(step) : undefined
+      const found = typeof value === 'object' && value !== null ? this.#positions.get(value)?.get(step) : undefined
       if (found === undefined) return { ...place, written: null }
       place = found
       value = (value as Readonly<Record<string | number, Json>>)[step]
@@ -234,8 +234,8 @@ class Reader {
     if (isSeq(node)) {
       refuseTag(node, ['seq'])
       const items = node.items.map((item) => this.read(asNode(item)))
-      this.#places.set(items, new Map(node.items.map((item, i) => [i, placeAt(asNode(item), asNode(item))])))
-      return this.#measured(items, node)
+      this.#positions.set(items, new Map(node.items.map((item, i) => [i, positionAt(asNode(item), asNode(item))])))
+      return this.#withSizeChecked(items, node)
     }
     return isScalar(node) ? readScalar(node) : null
   }
@@ -252,7 +252,7 @@ class Reader {
         continue
       }
       const key = keyText(this.read(keyNode), keyNode ?? map)
-      own.push({ key, value: this.read(valueNode), place: placeAt(keyNode ?? valueNode ?? map, valueNode) })
+      own.push({ key, value: this.read(valueNode), place: positionAt(keyNode ?? valueNode ?? map, valueNode) })
     }
     const last = new Map(own.map((entry) => [entry.key, entry]))
     for (const entry of own)
@@ -260,8 +260,8 @@ class Reader {
     // Merged keys come first in the result, as in PyYAML; a later entry of the same key wins.
     const entries = [...merged, ...own]
     const value = Object.fromEntries(entries.map((entry) => [entry.key, entry.value]))
-    this.#places.set(value, new Map(entries.map((entry) => [entry.key, entry.place])))
-    return this.#measured(value, map)
+    this.#positions.set(value, new Map(entries.map((entry) => [entry.key, entry.place])))
+    return this.#withSizeChecked(value, map)
   }
 
   #entriesToMerge(node: Node): Entry[] {
@@ -273,8 +273,8 @@ class Reader {
       this.#merged += Object.keys(source).length
       if (this.#merged > MERGED_MAX)
         throw new Unreadable(`its merge keys (<<) copy more than ${MERGED_MAX} entries`, node)
-      const places = this.#places.get(source)
-      return Object.entries(source).map(([key, item]) => ({ key, value: item, place: places?.get(key) ?? NOWHERE }))
+      const places = this.#positions.get(source)
+      return Object.entries(source).map(([key, item]) => ({ key, value: item, place: places?.get(key) ?? NO_POSITION }))
     })
   }
 }
@@ -282,17 +282,17 @@ class Reader {
 interface Entry {
   readonly key: string
   readonly value: Json
-  readonly place: Place
+  readonly place: Position
 }
 
 /** The offset of an entry in the text. `written` is the spelling of its value if that is an unquoted number, boolean or date. */
-interface Place {
+interface Position {
   readonly offset: number
   readonly written: string | null
 }
-const NOWHERE: Place = { offset: 0, written: null }
+const NO_POSITION: Position = { offset: 0, written: null }
 
-function placeAt(start: Node | null, value: Node | null): Place {
+function positionAt(start: Node | null, value: Node | null): Position {
   const offset = start?.range?.[0] ?? 0
   if (!isScalar(value) || value.type !== Scalar.PLAIN || typeof value.value !== 'string')
     return { offset, written: null }

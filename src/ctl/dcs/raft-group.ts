@@ -8,7 +8,7 @@ import type { CtlConfiguration } from '../configuration/configuration.ts'
 import { CtlError, SetupError } from '../errors.ts'
 import type { RaftAnswer, RaftGroup, RaftMember, RaftStatus } from '../session.ts'
 
-/** Opens the configured built-in Raft group, as a client without a vote. */
+/** Connects `matriarchctl` to the built-in Raft group as a client without a vote, to show its status and to change its members. */
 export function openRaftGroup(
   { store }: Pick<CtlConfiguration, 'store'>,
   log: Log,
@@ -24,14 +24,14 @@ export function openRaftGroup(
     if (addresses.length === 0) throw new SetupError('raft.partner_addrs names no member to ask')
     const files = openTls(tls, { ...deps, log })
     if (typeof files === 'string') throw new SetupError(files)
-    client ??= RaftClient.create({ addresses, password, tls: files }, { ...deps, log: quieter(log) })
+    client ??= RaftClient.create({ addresses, password, tls: files }, { ...deps, log: withQuietRetries(log) })
     return client
   }
   return {
     async status(budget): Promise<RaftStatus> {
       const group = await open()
-      const any = read(await group.ask({ do: 'status' }, budget))
-      const first = statusOf(any)
+      const anyMember = bodyOf(await group.ask({ do: 'status' }, budget))
+      const first = statusOf(anyMember)
       if (first.leader === null || first.leader === first.self) return first
       // The Raft leader is asked too, because only it knows the log position of each other member.
       const asked = await group.askAt(first.leader, { do: 'status' }, budget)
@@ -43,14 +43,15 @@ export function openRaftGroup(
     },
     async change(action, address, budget): Promise<RaftAnswer> {
       const group = await open()
-      const { again, failed } = read(await group.ask({ do: action, address, hops: 1 }, budget))
+      // `hops: 1` lets the member that gets the request forward it to the leader. `again` is a reason to retry later.
+      const { again, failed } = bodyOf(await group.ask({ do: action, address, hops: 1 }, budget))
       if (typeof again === 'string') return { kind: 'not now', reason: again }
       return typeof failed === 'string' ? { kind: 'refused', reason: failed } : { kind: 'under way' }
     },
   }
 }
 
-function read(asked: Awaited<ReturnType<RaftClient['ask']>>): JsonObject {
+function bodyOf(asked: Awaited<ReturnType<RaftClient['ask']>>): JsonObject {
   if (asked.kind === 'answer') return asked.body
   throw new SetupError(`No member of the Raft group answers: ${asked.reason}`)
 }
@@ -86,6 +87,6 @@ function memberOf({ address, voter, leader, connected, match, active }: JsonObje
 }
 
 /** Lowers the client's warnings during its retries to INFO, because the final error includes them. */
-function quieter(log: Log): Log {
+function withQuietRetries(log: Log): Log {
   return { ...log, warning: (text) => log.info(text), error: (text) => log.info(text) }
 }

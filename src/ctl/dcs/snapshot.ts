@@ -1,3 +1,7 @@
+/*
+ * The cluster's state as the commands of `matriarchctl` see it after one read of the DCS. A Citus cluster (a *formation*) has several groups, each
+ * with its own leader. Any other cluster is a single group.
+ */
 import type { Member } from '../../cluster/keys/member.ts'
 import { isNofailover } from '../../cluster/keys/tags.ts'
 import type { ClusterView } from '../../cluster/keys/view.ts'

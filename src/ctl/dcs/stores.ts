@@ -34,7 +34,7 @@ export function openStores(config: CtlConfiguration, log: Log, deps: StoresDeps)
       timing: TIMING,
     } as const
     const userAgent = `Matriarch/${deps.version} ctl`
-    const selected = selectStore(config.store, identity, { ...deps, log: quieter(log), userAgent })
+    const selected = selectStore(config.store, identity, { ...deps, log: withQuietRetries(log), userAgent })
     if (selected.kind === 'problems') {
       const [problem] = selected.problems
       throw new SetupError(problem?.message ?? noStoreMessage())
@@ -43,11 +43,11 @@ export function openStores(config: CtlConfiguration, log: Log, deps: StoresDeps)
     if (started.kind === 'ready') return selected.store
     const section = config.store.kind ?? 'of the DCS'
     if (started.kind === 'fatal')
-      throw new SetupError(`Can not use ${describe(config.store)}: ${withHint(started.text, section)}`)
-    throw new StoreAway(`Can not use ${describe(config.store)}: ${withHint(started.reason, section)}`)
+      throw new SetupError(`Can not use ${describeDcs(config.store)}: ${withHint(started.text, section)}`)
+    throw new StoreAway(`Can not use ${describeDcs(config.store)}: ${withHint(started.reason, section)}`)
   }
   return {
-    description: describe(config.store),
+    description: describeDcs(config.store),
     section: config.store.kind ?? 'of the DCS',
     async clusters(budget) {
       try {
@@ -71,7 +71,7 @@ export function openStores(config: CtlConfiguration, log: Log, deps: StoresDeps)
 }
 
 /** `etcd3 at 192.0.2.1:2379,192.0.2.2:2379`, without user names. */
-function describe({ kind, section }: StoreConfig): string {
+function describeDcs({ kind, section }: StoreConfig): string {
   const where = ['proxy', 'url', 'hosts', 'host', 'srv'].map((key) => section[key]).find(isTruthy)
   if (where === undefined) return kind ?? 'the DCS'
   const text = Array.isArray(where) ? textItems(where).join(',') : textForm(where)
@@ -79,6 +79,6 @@ function describe({ kind, section }: StoreConfig): string {
 }
 
 /** Lowers the client's warnings during its retries to INFO, because the final error includes them. */
-function quieter(log: Log): Log {
+function withQuietRetries(log: Log): Log {
   return { ...log, warning: (text) => log.info(text), error: (text) => log.info(text) }
 }

@@ -7,8 +7,9 @@ import type { Session } from '../session.ts'
 import { confirm } from '../term/prompts.ts'
 
 /**
- * In a pause, a primary may have been left without its agent and go on taking writes. Members that Matriarch runs check that primary's PostgreSQL
- * before one of them takes over. Members that Patroni runs do not, so with them a resumed cluster may get a second primary.
+ * The check before `matriarchctl resume`. In a pause, a primary may have been left without its agent and go on taking writes. Members that Matriarch
+ * runs check that primary's PostgreSQL before one of them takes over. Members that Patroni runs do not, so with them a resumed cluster may get a
+ * second primary.
  * @throws {CtlError} if the user declines that risk
  */
 export async function makeSureOfPrimary(session: Session, group: Group, force: boolean): Promise<void> {
@@ -21,15 +22,17 @@ export async function makeSureOfPrimary(session: Session, group: Group, force: b
         `${name} is still in a recovery by hand. If another member leads before that ends, ${name} becomes its standby, and the restore is undone. Keep its agent running, or ${name} can become a second primary`,
       )
   }
-  const fault = await silentLeader(session, group)
+  const fault = await whyLeaderIsSilent(session, group)
   if (fault === null) return
   const owner = lockOwner(group.view)
-  const others = group.view.members.filter(({ name, data }) => name !== owner && agentKind(data) !== 'matriarch')
-  if (others.length === 0) {
+  const patroniMembers = group.view.members.filter(
+    ({ name, data }) => name !== owner && agentKind(data) !== 'matriarch',
+  )
+  if (patroniMembers.length === 0) {
     log.warning(`${fault}. A primary that runs without its agent? Start its agent at once, or stop it`)
     return
   }
-  const names = others.map(({ name }) => name).join(', ')
+  const names = patroniMembers.map(({ name }) => name).join(', ')
   log.warning(
     `${fault}. If PostgreSQL still runs there, start its agent first: members that Patroni runs (${names}) take over without asking it, and two primaries would take writes`,
   )
@@ -37,7 +40,7 @@ export async function makeSureOfPrimary(session: Session, group: Group, force: b
 }
 
 /** Returns what is wrong with the leader, or `null` if its agent answers. */
-async function silentLeader(session: Session, group: Group): Promise<string | null> {
+async function whyLeaderIsSilent(session: Session, group: Group): Promise<string | null> {
   const member = leaderMember(group.view)
   const owner = lockOwner(group.view)
   if (owner === null) return 'No member has the lock'

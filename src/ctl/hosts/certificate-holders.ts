@@ -45,7 +45,7 @@ export interface Holders {
 
 /** How long to wait for a member to apply a certificate change. It is longer than the member waits for its own reload. */
 const CHANGE_MS = 40_000
-const AGAIN = 'The members still trust each other; run the same command again'
+const RETRY_ADVICE = 'The members still trust each other; run the same command again'
 
 /** Reads this host's certificates from its files, without an agent or a DCS. Throws a CtlError if that fails. */
 export async function localHolder({ config, clock }: Pick<Session, 'config' | 'clock'>): Promise<LocalHolder> {
@@ -80,16 +80,16 @@ export async function clusterHolders(session: Session): Promise<Holders> {
   // Members outside the Raft group are left out, because the key of a removed host stays for `ttl`.
   const targets = listed.filter((target) => group?.some(({ address }) => isAt(target, address)) ?? true)
   const found: (Holder | string)[] = []
-  for (const target of targets) found.push(await memberHolder(session, target))
+  for (const target of targets) found.push(await memberCertificates(session, target))
   const unlisted = (group ?? []).filter(({ address }) => !targets.some((target) => isAt(target, address)))
-  for (const { address } of unlisted) found.push(await witnessHolder(session, address))
+  for (const { address } of unlisted) found.push(await witnessCertificates(session, address))
   return {
     present: found.filter((one) => typeof one !== 'string'),
     absent: found.filter((one) => typeof one === 'string'),
   }
 }
 
-async function witnessHolder({ raft, clock, signal }: Session, at: string): Promise<Holder | string> {
+async function witnessCertificates({ raft, clock, signal }: Session, at: string): Promise<Holder | string> {
   const ask = (change?: CertificateChange): Promise<JsonObject | string> =>
     withBudget(clock, CHANGE_MS, signal, (budget) => raft.ask(at, { do: 'certificates', ...change }, budget))
   const answer = await ask()
@@ -106,7 +106,7 @@ async function witnessHolder({ raft, clock, signal }: Session, at: string): Prom
     async change(change) {
       const done = await ask(change)
       const reason = typeof done === 'string' ? done : done['failed']
-      if (reason !== undefined) throw new CtlError(`${at}: ${textForm(reason)}. ${AGAIN}`)
+      if (reason !== undefined) throw new CtlError(`${at}: ${textForm(reason)}. ${RETRY_ADVICE}`)
     },
   }
 }
@@ -115,7 +115,7 @@ export function memberHost({ member }: Pick<Target, 'member'>): string {
   return hostOf(member.data.apiUrl ?? '') ?? ''
 }
 
-async function memberHolder(session: Session, target: Target): Promise<Holder | string> {
+async function memberCertificates(session: Session, target: Target): Promise<Holder | string> {
   const { name } = target
   const endpoint = 'certificates'
   const answer = await callMember(session, target, {
@@ -142,7 +142,8 @@ async function memberHolder(session: Session, target: Target): Promise<Holder | 
         body: { [part]: pem },
         limitMs: CHANGE_MS,
       })
-      if (done.kind !== 'answered' || done.status !== 200) throw new CtlError(`${name}: ${reasonOf(done)}. ${AGAIN}`)
+      if (done.kind !== 'answered' || done.status !== 200)
+        throw new CtlError(`${name}: ${reasonOf(done)}. ${RETRY_ADVICE}`)
     },
   }
 }

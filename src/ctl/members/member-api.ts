@@ -10,18 +10,18 @@ import type { Addressee, MemberAnswer, MemberApi, MemberCall } from '../session.
 
 const CONNECT_MS = 5000
 /** The time limit for asking an agent for its member name. An agent answers within this time even if its PostgreSQL hangs. */
-const NAME_MS = 10_000
+const NAME_CHECK_MS = 10_000
 /** A request that never reached the server may be sent again. One that did is repeated only if its method is idempotent. */
 const TRIES = 3
 const IDEMPOTENT: readonly MemberCall['method'][] = ['GET', 'DELETE']
 const REDIRECTS = [301, 302, 303, 307, 308]
 
-/** REST servers of members over HTTP (spec ctl.md 2.6). */
+/** The HTTP client with which `matriarchctl` calls the REST API of members, with retries and redirects (spec ctl.md 2.6). */
 export function httpMemberApi(access: RestAccess, clock: Clock, version: string, signal: AbortSignal): MemberApi {
   let client: HttpClient | null = null
-  /** They are fetched for the first call that sends them, so that other calls work while the password's file cannot be read. */
+  /** The credentials are read for the first call that sends them, so that other calls work while the password's file cannot be read. */
   let credentials: RestAccess['credentials'] = null
-  const opened = (): HttpClient => {
+  const httpClient = (): HttpClient => {
     const keyPassword = access.certfile === null ? null : access.keyfilePassword
     client ??= createHttpClient(
       {
@@ -48,22 +48,26 @@ export function httpMemberApi(access: RestAccess, clock: Clock, version: string,
       }
       // A request that only one member may get is preceded by a check of who answers at this address.
       if (call.only !== undefined) {
-        const limits = { deadline: later(clock.now(), Math.min(NAME_MS, call.limitMs)), connectMs: CONNECT_MS, signal }
-        const status = await send(opened(), { method: 'GET', url: new URL('/patroni', url) }, limits)
+        const limits = {
+          deadline: later(clock.now(), Math.min(NAME_CHECK_MS, call.limitMs)),
+          connectMs: CONNECT_MS,
+          signal,
+        }
+        const status = await send(httpClient(), { method: 'GET', url: new URL('/patroni', url) }, limits)
         if (status.kind === 'not sent') return status
         const wrong = wrongAddressee(call.only, status)
         if (wrong !== null) return { kind: 'not sent', reason: `${wrong}. ${addressRemedy(call.only.name)}` }
       }
       const deadline = later(clock.now(), call.limitMs)
-      return send(opened(), request, { deadline, connectMs: CONNECT_MS, signal })
+      return send(httpClient(), request, { deadline, connectMs: CONNECT_MS, signal })
     },
   }
 }
 
 /**
- * Returns why the agent that sent `status` may not be the intended member, or `null`. An agent that gave no status is accepted unless its address is
- * in doubt (`isInDoubt`), because a member that hangs may need the very request that follows, such as a restart. The check keeps a restart, reload
- * or reinitialization from reaching the wrong member.
+ * Keeps a restart, reload or reinitialization from reaching the wrong member through a wrong REST address. Returns why the agent that sent `status`
+ * may not be the intended one, or `null`. An agent that gave no status is accepted, because a member that hangs may need the very request that
+ * follows. The exception is an address that is already suspected of leading to another member (`isInDoubt`).
  */
 function wrongAddressee({ name, cluster, isInDoubt }: Addressee, status: MemberAnswer): string | null {
   const document = status.kind === 'answered' ? parseJson(status.body) : undefined

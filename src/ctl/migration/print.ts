@@ -1,3 +1,7 @@
+/*
+ * The texts of `matriarchctl migrate`, which replaces Patroni with Matriarch member by member, or the other way round. diagnostics/migration.ts
+ * chooses the next step.
+ */
 import { isObject, type JsonObject } from '../../cluster/text/json.ts'
 import { parseBool } from '../../cluster/text/values.ts'
 import { memoryParameters } from '../../config/memory-parameters.ts'
@@ -51,6 +55,10 @@ export function placeText({ cluster, group }: Place): string {
   return group === null ? cluster : `${cluster} --group ${group}`
 }
 
+/**
+ * Describes the next step. `mend`: faults must be repaired first. `exchange`: one member's agent is replaced. `all at once`: all agents must change
+ * together.
+ */
 export function stepText({ program }: Session, place: Place, step: NextStep, to: Destination): string {
   const cluster = placeText(place)
   const other = to === 'matriarch' ? 'patroni' : 'matriarch'

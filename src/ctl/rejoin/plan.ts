@@ -1,6 +1,7 @@
 /**
- * Decides what `demote-cluster --rejoin` checks, writes and waits for. A rejoin makes this site a standby cluster of its partner site by a new copy,
- * after the partner was promoted or upgraded. A site is closed while it refuses writes because of such a promotion. This module is pure.
+ * Decides what `demote-cluster --rejoin` checks, writes and waits for. A rejoin makes this cluster (a *site*) a standby cluster of its partner site
+ * by a new copy, after the partner was promoted or upgraded. A site is *closed* while it refuses writes because of such a promotion. A *blocker* is a
+ * reason to refuse the command. This module is pure.
  */
 
 import { agentKind } from '../../cluster/agent-kind.ts'
@@ -108,6 +109,8 @@ export function changedSourceBlockers(document: JsonObject, given: JsonObject): 
 }
 
 /**
+ * Returns the reasons against copying the partner: it has no primary, that primary is a member of this very cluster, has other data, or lacks the
+ * replication slot.
  * @param leader the answer of this site's own leader
  * @param upgrade the record that proves an upgrade of the partner, or the reason why there is no proof
  */
@@ -161,7 +164,7 @@ export function rejoiningDocument(
     ['cluster_swap'],
   ]
   return {
-    ...removed.reduce((rest, path) => mergePatch(rest, removal(path)), mergePatch(document, slots)),
+    ...removed.reduce((rest, path) => mergePatch(rest, removalPatch(path)), mergePatch(document, slots)),
     standby_cluster: {
       host,
       port: /^\d+$/.test(port) ? Number(port) : port,
@@ -171,7 +174,7 @@ export function rejoiningDocument(
   }
 }
 
-/** Undoes what has opened the site, so that it is closed after its next loss: removes `keep_open`, and restores a missing `partner_site`. */
+/** Makes sure that the site is closed again if its partner is promoted later: removes `keep_open`, and restores a missing `partner_site`. */
 export function withGuardedSite(document: JsonObject, { host, port, primarySlotName }: PartnerSite): JsonObject {
   const { keep_open: _, ...section } = sectionOf(document, 'partner_site')
   const named = { host, port, ...(primarySlotName !== null && { primary_slot_name: primarySlotName }) }
@@ -203,23 +206,25 @@ export function upgradedDocument(
   const standby = settings.standbyCluster ? document : rejoiningDocument(document, partner)
   const { system, major } = generationInForce(record)
   const section = { ...sectionOf(standby, 'standby_cluster'), rejoined: [], upgraded: { system, replaces } }
-  const ordered = withInPlaceRecord({ ...standby, standby_cluster: section }, record)
-  return needsMoreLocks(record.old.major, major) ? withDoubledLocks(ordered, 'default only') : ordered
+  const withRecord = withInPlaceRecord({ ...standby, standby_cluster: section }, record)
+  // From PostgreSQL 19 on, the same number of locks needs twice the `max_locks_per_transaction`.
+  return needsMoreLocks(record.old.major, major) ? withDoubledLocks(withRecord, 'default only') : withRecord
 }
 
-function removal([key = '', ...below]: readonly string[]): JsonObject {
-  return { [key]: below.length === 0 ? null : removal(below) }
+/** Builds the merge patch that removes the key at this path. */
+function removalPatch([key = '', ...below]: readonly string[]): JsonObject {
+  return { [key]: below.length === 0 ? null : removalPatch(below) }
 }
 
 /**
  * Returns the steps that are still missing. The list is empty when the site is a standby cluster and all its members stream.
- * @param excused the members that say that they are not going to stream
+ * @param withoutStream the members that say that they are not going to stream
  */
-export function pendingSteps(view: ClusterView, excused: readonly string[] = []): readonly string[] {
+export function pendingSteps(view: ClusterView, withoutStream: readonly string[] = []): readonly string[] {
   const rejoined = rejoinedMembers(view.config?.document ?? {}) ?? []
   const members = view.members.flatMap(({ name, data }) => {
-    const hasArrived = data.replicationState === 'streaming' || (data.state === 'running' && isNostream(data.tags))
-    if (rejoined.includes(name) && (hasArrived || excused.includes(name))) return []
+    const isFollowing = data.replicationState === 'streaming' || (data.state === 'running' && isNostream(data.tags))
+    if (rejoined.includes(name) && (isFollowing || withoutStream.includes(name))) return []
     const step = rejoined.includes(name) ? `does not stream yet (${data.state})` : 'has not set its old data aside yet'
     const problems = data.problems.filter((problem) => !closesSite(problem))
     return [[`${name} ${step}`, ...problems.map(({ text }) => text)].join(': ')]

@@ -1,3 +1,8 @@
+/*
+ * `matriarchctl demote-cluster --rejoin`. A *site* is one cluster of a pair, and its *partner* is the other. A site is *lost* if its partner was
+ * promoted in its place, so its data may have diverged and every member has to copy the partner anew. A standby cluster needs the same after its
+ * partner's major upgrade or rollback, which changes the system identifier.
+ */
 import { leaderMember } from '../../cluster/keys/view.ts'
 import {
   expectedSystem,
@@ -44,18 +49,15 @@ export interface RejoinRequest {
   readonly force: boolean
 }
 
-const STANDBY = 'it is a standby cluster already'
+const ALREADY_STANDBY = 'it is a standby cluster already'
 /** The limit is a day, because the copy of a large database takes long. */
-const COPYING = { everyMs: 1000, limitMs: 86_400_000 }
-const QUESTION = `SELECT pg_catalog.pg_is_in_recovery(), system_identifier::text,
+const REJOIN_POLLING = { everyMs: 1000, limitMs: 86_400_000 }
+const SERVER_STATE_SQL = `SELECT pg_catalog.pg_is_in_recovery(), system_identifier::text,
 (SELECT pg_catalog.string_agg(slot_name::text, ',') FROM pg_catalog.pg_replication_slots WHERE slot_type = 'physical'),
 EXTRACT(epoch FROM pg_catalog.pg_postmaster_start_time())::text
 FROM pg_catalog.pg_control_system()`
 
-/**
- * Makes a lost site the standby cluster of its partner, or lets a standby cluster follow its partner's major upgrade or rollback. The command makes a
- * single write to the dynamic configuration, and the agents do the rest.
- */
+/** Checks both sites, makes a single write to the dynamic configuration, and waits while the agents do the rest. */
 export async function rejoinSite(session: Session, request: RejoinRequest): Promise<void> {
   const { cluster } = request
   if (session.config.citus) throw new CtlError('A Citus cluster cannot use --rejoin')
@@ -93,7 +95,10 @@ async function beginInStandby(session: Session, group: Group, request: RejoinReq
   const isRepeated = rejoinedMembers(document) !== null
   if (group.settings.paused) throw new CtlError(`Cluster ${cluster} is paused; resume it`)
   const changed = changedSourceBlockers(document, given)
-  refuseIfAny(cluster, isRepeated || changed.length === 0 ? changed : [`${STANDBY}, and follows another source`])
+  refuseIfAny(
+    cluster,
+    isRepeated || changed.length === 0 ? changed : [`${ALREADY_STANDBY}, and follows another source`],
+  )
   const partner = parsePartnerSite(document['standby_cluster'])
   const sites = partner && (await askSites(session, group, partner))
   if (sites?.other) {
@@ -101,7 +106,7 @@ async function beginInStandby(session: Session, group: Group, request: RejoinReq
     await checkAndStore(session, group, request, sites)
   } else if (!isRepeated)
     refuseIfAny(cluster, [
-      `${STANDBY}, and has found no upgraded partner`,
+      `${ALREADY_STANDBY}, and has found no upgraded partner`,
       ...(sites ? partnerBlockers(group.view, sites.partner, sites.answers, sites.leader) : []),
     ])
 }
@@ -126,21 +131,24 @@ async function askSites(session: Session, group: Group, partner: PartnerSite): P
   return { partner, leader, answers, other }
 }
 
+/** Refuses a rejoin that is unsafe, tells the user what happens to the data, asks for confirmation, and writes the configuration. */
 async function checkAndStore(session: Session, group: Group, request: RejoinRequest, sites: Sites): Promise<void> {
   const { view, settings } = group
   const { cluster, given, force } = request
   const { partner, leader, answers, other } = sites
+  // A partner with another system identifier is accepted only if its upgrade record shows that it descends from this cluster.
   const proof = other ? await proveUpgrade(session, group, other) : null
   refuseIfAny(cluster, partnerBlockers(view, partner, answers, leader, proof))
   const record = typeof proof === 'string' ? null : proof
   if (other && record) refuseIfAny(cluster, await hostBlockers(session, view.members, other, record))
   if (force && !('host' in given) && !settings.standbyCluster) refuseIfAny(cluster, unnamedSiteBlockers(view, partner))
-  const copies = record ? await provenCopies(session, group, record) : []
+  // These members have no commit that the partner lacks, so their old data may be deleted.
+  const replaceable = record ? await provenCopies(session, group, record) : []
   const document = record
-    ? upgradedDocument(group, partner, record, copies)
+    ? upgradedDocument(group, partner, record, replaceable)
     : rejoiningDocument(view.config?.document ?? {}, partner)
-  if (record) session.terminal.write(upgradeAnnouncement(group, partner, record, copies))
-  if (!settings.standbyCluster) session.terminal.write(announcement(group, cluster, partner))
+  if (record) session.terminal.write(upgradeAnnouncement(group, partner, record, replaceable))
+  if (!settings.standbyCluster) session.terminal.write(lostSiteAnnouncement(group, cluster, partner))
   const aim = settings.standbyCluster ? `copy ${partner.host} anew` : `make ${cluster} a standby cluster`
   if (!force && !(await confirm(session.terminal, `Are you sure you want to ${aim}?`)))
     throw new CtlError('Aborted cluster demotion')
@@ -152,20 +160,20 @@ function upgradeAnnouncement(
   { view, settings }: Group,
   { host }: PartnerSite,
   record: InPlaceRecord,
-  copies: readonly string[],
+  replaceable: readonly string[],
 ): string {
   const change = record.phase === 'returned' ? 'rolled back' : 'upgraded'
   const head = `The partner at ${host} was ${change} to PostgreSQL ${generationInForce(record).major}.\n`
   if (!settings.standbyCluster) return head
   const final = isOver(record) ? '' : ', and the partner has run upgrade finish'
-  const others = view.members.map(({ name }) => name).filter((name) => !copies.includes(name))
-  const replaced = `Each of these keeps its old data in DATA_DIR.replaced-TIME, and deletes them once its copy streams${final}: ${copies.join(', ')}.\n`
+  const others = view.members.map(({ name }) => name).filter((name) => !replaceable.includes(name))
+  const replaced = `Each of these keeps its old data in DATA_DIR.replaced-TIME, and deletes them once its copy streams${final}: ${replaceable.join(', ')}.\n`
   const kept = `Each of these keeps its old data in DATA_DIR.kept-TIME until you delete them, because nothing shows that the partner has all their commits: ${others.join(', ')}.\n`
   return `${head}Each member stops, and makes a new copy. Until the first is ready, this site cannot be promoted.
-${copies.length > 0 ? replaced : ''}${others.length > 0 ? kept : ''}`
+${replaceable.length > 0 ? replaced : ''}${others.length > 0 ? kept : ''}`
 }
 
-function announcement({ view }: Group, cluster: string, { host }: PartnerSite): string {
+function lostSiteAnnouncement({ view }: Group, cluster: string, { host }: PartnerSite): string {
   const leader = leaderMember(view)
   const removed = archiveKeys(view.config?.document ?? {})
   return [
@@ -189,7 +197,7 @@ async function askLeader(session: Session, { view }: Group): Promise<PartnerAnsw
 /** Asks a server whether it is a primary, and for its system identifier and physical slots. A standby or a silent server is `unfit` as a source. */
 export async function ask(session: Session, server: ServerAddress): Promise<PartnerAnswer> {
   const unfit = (reason: string): PartnerAnswer => ({ ...server, kind: 'unfit', reason })
-  const row = await firstRow(session, server, QUESTION)
+  const row = await firstRow(session, server, SERVER_STATE_SQL)
   if (typeof row === 'string') return unfit(row)
   const [inRecovery, systemIdentifier, slots, startedAt] = row
   if (inRecovery !== 'f') return { ...unfit('it is a standby'), systemIdentifier: systemIdentifier ?? '' }
@@ -205,18 +213,19 @@ export async function ask(session: Session, server: ServerAddress): Promise<Part
 async function awaitRejoin(session: Session, cluster: string): Promise<void> {
   const { terminal, clock } = session
   let shown: readonly string[] = []
-  const done = await poll(session, COPYING, async () => {
+  const done = await poll(session, REJOIN_POLLING, async () => {
     const snapshot = await readSnapshot(session, cluster, null)
     const { view } = snapshot.groups[0]
     if (rejoinedMembers(view.config?.document ?? {}) === null)
       throw new CtlError(`The section standby_cluster of ${cluster} was changed or removed meanwhile`)
-    const excused: string[] = []
+    // Replicas that do not stream and are not expected to.
+    const withoutStream: string[] = []
     for (const target of allTargets(snapshot)) {
       const { state, role, replicationState } = target.member.data
       if (state !== 'running' || role !== 'replica' || replicationState === 'streaming') continue
-      if (needsNoStream((await statusOf(session, target)) ?? {})) excused.push(target.name)
+      if (needsNoStream((await statusOf(session, target)) ?? {})) withoutStream.push(target.name)
     }
-    const pending = pendingSteps(view, excused)
+    const pending = pendingSteps(view, withoutStream)
     for (const step of pending) if (!shown.includes(step)) terminal.write(`${printSeconds(clock.wallMs())} ${step}\n`)
     shown = pending
     return pending.length === 0 && snapshot

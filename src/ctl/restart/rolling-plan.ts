@@ -21,6 +21,7 @@ export interface LiveMember extends Target {
   readonly status: JsonObject | null
 }
 
+/** Which members the user wants restarted. */
 export interface RollingOrder {
   /** An empty list means all members. */
   readonly names: readonly string[]
@@ -35,6 +36,7 @@ export type RollingStep =
   /** Without a candidate the leader chooses. */
   | { readonly kind: 'switchover'; readonly member: LiveMember; readonly candidate: string | null }
 
+/** Whether the member has settings, or a new minor version, that wait for a restart. */
 export function isPending({ status }: LiveMember): boolean {
   return status?.['pending_restart'] === true
 }
@@ -47,20 +49,20 @@ export function isOrdered(member: LiveMember, { names, onlyPending }: RollingOrd
 export function nextRollingStep(group: Group, members: readonly LiveMember[], due: readonly LiveMember[]): RollingStep {
   const leaderName = lockOwner(group.view)
   const leader = due.find(({ name }) => name === leaderName)
-  const refusal = group.settings.paused ? 'the cluster is paused' : leader && leaderObstacle(leader)
+  const refusal = group.settings.paused ? 'the cluster is paused' : leader && whyLeaderCannotSwitch(leader)
   if (refusal) return { kind: 'refuse', reason: refusal }
   const notReady = whyNotReady(group, members)
   if (notReady) return { kind: 'wait', reason: notReady }
   const replica = due.find((one) => one !== leader)
   if (replica) return { kind: 'restart', member: replica }
-  return leader ? switchover(leader, members) : { kind: 'finished' }
+  return leader ? planSwitchover(leader, members) : { kind: 'finished' }
 }
 
 /**
- * Finds what would block the leader's switchover, so that the command fails before the first replica is restarted. That is a lowered limit, a
- * scheduled switchover, or the lack of a member that may lead.
+ * Finds what would block the leader's switchover, so that the command fails before the first replica is restarted. That is a lowered limit such as
+ * `max_connections` (which the leader must apply first), a scheduled switchover, or the lack of a member that may lead.
  */
-function leaderObstacle({ name, group, status }: LiveMember): string | null {
+function whyLeaderCannotSwitch({ name, group, status }: LiveMember): string | null {
   const inPlace = `restart ${name} in place, without --rolling`
   const lowered = loweredLimits(status?.['pending_restart_reason'])
   if (lowered.length > 0) return `no replica can lower ${lowered.join(', ')} before its leader has: ${inPlace}`
@@ -84,10 +86,10 @@ function whyNotReady({ view }: Group, members: readonly LiveMember[]): string | 
 }
 
 /**
- * Only a replica with the new minor version may take over. An older one may be unable to replay what a newer one writes, and the clients
- * would be back on the old minor version. In a rollback any version from the earlier one on is safe, and a replica that was rolled back is preferred.
+ * Plans the switchover that lets the leader restart. The candidate must run at least the minor version that the leader has after its restart, because
+ * an older one may be unable to replay what a newer one writes. If the restart is a downgrade, replicas that are downgraded already are preferred.
  */
-function switchover(leader: LiveMember, members: readonly LiveMember[]): RollingStep {
+function planSwitchover(leader: LiveMember, members: readonly LiveMember[]): RollingStep {
   const { group } = leader
   const wanted = versionAfterRestart(leader)
   const promotable = promotionCandidates(group)
@@ -105,6 +107,7 @@ function runningVersion({ status }: LiveMember): number {
   return Number(status?.['server_version'] ?? 0)
 }
 
+/** The version number of the installed binaries. If it differs from the running one, the agent reports it as a reason for a restart. */
 function versionAfterRestart(member: LiveMember): number {
   const running = runningVersion(member)
   const reasons = member.status?.['pending_restart_reason']

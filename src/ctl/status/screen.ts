@@ -1,3 +1,4 @@
+/* Lays out the text of `matriarchctl status`. It must fit one terminal screen, so optional parts are left out one by one until it does. */
 import { progressText } from '../../cluster/reports/work-progress.ts'
 import { bytesText, spanText } from '../../cluster/text/quantities.ts'
 import { storyTitle } from '../../diagnostics/incidents/print.ts'
@@ -22,7 +23,7 @@ const SCREEN = { lines: 24, columns: 100 }
  * Each field is true if that part of the screen is left out. `last` is the last incident, `cause` its reason, and `otherLosses` the forecasts for the
  * loss of hosts other than the leader's.
  */
-interface Brevity extends Cuts {
+interface Omissions extends Cuts {
   readonly database: boolean
   readonly cause: boolean
   readonly otherLosses: boolean
@@ -33,7 +34,7 @@ interface Brevity extends Cuts {
  * The parts that are left out, in this order, until the screen fits. Every error and warning with its first remedy, the members, and the forecast for
  * the loss of the leader always stay.
  */
-const CUTS: readonly (keyof Brevity)[] = [
+const OMISSION_ORDER: readonly (keyof Omissions)[] = [
   'database',
   'cause',
   'otherLosses',
@@ -43,44 +44,45 @@ const CUTS: readonly (keyof Brevity)[] = [
   'newHosts',
 ]
 
-function firstCuts(count: number): Brevity {
-  const isCut = (part: keyof Brevity): boolean => CUTS.indexOf(part) < count
+function omitFirst(count: number): Omissions {
+  const isOmitted = (part: keyof Omissions): boolean => OMISSION_ORDER.indexOf(part) < count
   return {
-    database: isCut('database'),
-    cause: isCut('cause'),
-    otherLosses: isCut('otherLosses'),
-    lesserAdvice: isCut('lesserAdvice'),
-    consequences: isCut('consequences'),
-    last: isCut('last'),
-    newHosts: isCut('newHosts'),
+    database: isOmitted('database'),
+    cause: isOmitted('cause'),
+    otherLosses: isOmitted('otherLosses'),
+    lesserAdvice: isOmitted('lesserAdvice'),
+    consequences: isOmitted('consequences'),
+    last: isOmitted('last'),
+    newHosts: isOmitted('newHosts'),
   }
 }
 
 /** The first screen for a DBA who was paged: whether clients can write, what to do, which members are left, and what happened. */
 export function statusScreen(state: ClusterState, last: Story | null, width = WIDTH): string {
   const columns = Math.max(width, SCREEN.columns)
-  const fitting = CUTS.findIndex(
-    (_, count) => screenLines(state, last, columns, firstCuts(count)).length <= SCREEN.lines,
+  const fitting = OMISSION_ORDER.findIndex(
+    (_, count) => screenLines(state, last, columns, omitFirst(count)).length <= SCREEN.lines,
   )
-  return `${screenLines(state, last, Math.max(40, width), firstCuts(fitting < 0 ? CUTS.length : fitting)).join('\n')}\n`
+  return `${screenLines(state, last, Math.max(40, width), omitFirst(fitting < 0 ? OMISSION_ORDER.length : fitting)).join('\n')}\n`
 }
 
-function screenLines(state: ClusterState, last: Story | null, width: number, cuts: Brevity): readonly string[] {
+function screenLines(state: ClusterState, last: Story | null, width: number, omitted: Omissions): readonly string[] {
   const { scope, verdict, members, ifLeaderIsLost, rehearsal, planned, lockOwner } = state
   // An older agent may say that clients cannot write and yet list no problem, so the verdict is added as one.
   const { urgent, later } = byUrgency({ verdict, problems: withVerdict(state.problems, verdict) })
   const wrapped = (text: string): string[] => wrap(text, width, '')
-  const seen = `Seen by ${state.teller}${staleWords(state)}.`
-  const database = cuts.database ? null : databaseLine(state)
+  // `teller` is the member whose agent has compiled this report.
+  const seen = `Seen by ${state.teller}${dcsAgeText(state)}.`
+  const database = omitted.database ? null : databaseLine(state)
   const more = [
     ...(last ? ['matriarchctl why'] : []),
-    ...(cuts.otherLosses || later.length > 0 ? ['matriarchctl status --json'] : []),
+    ...(omitted.otherLosses || later.length > 0 ? ['matriarchctl status --json'] : []),
   ]
   return [
     ...wrapped(`${scope}: ${VERDICTS[verdict.code].word}. ${verdict.sentence}`),
     ...(database === null || isOutage(state) ? [] : wrapped(database)),
     ...(urgent.length + later.length === 0 ? ['Nothing to do.'] : ['', 'TO DO']),
-    ...todoLines(urgent, width, cuts),
+    ...todoLines(urgent, width, omitted),
     ...laterLines(later, width),
     '',
     ...memberLines(state, Math.max(width, SCREEN.columns)),
@@ -90,39 +92,44 @@ function screenLines(state: ClusterState, last: Story | null, width: number, cut
     ...(database !== null && isOutage(state) ? wrapped(database) : []),
     ...(state.otherSite ? wrapped(state.otherSite.text) : []),
     ...(ifLeaderIsLost === null ? [] : wrapped(ifLeaderIsLost)),
-    ...(cuts.otherLosses ? [] : otherLosses(state).flatMap(wrapped)),
+    ...(omitted.otherLosses ? [] : otherLosses(state).flatMap(wrapped)),
     // The rehearsal tests whether the members could replicate from each possible leader. A failure is an item under TO DO, and a pass is no news.
     ...(rehearsal?.result === 'unknown' ? wrapped(rehearsal.text) : []),
     ...(planned ? [`Planned: switchover at ${planned.at}${planned.to === null ? '' : ` to ${planned.to}`}`] : []),
-    ...(last && !cuts.last ? ['', ...lastLines(last, lockOwner, width, cuts)] : []),
+    ...(last && !omitted.last ? ['', ...lastIncidentLines(last, lockOwner, width, omitted)] : []),
     ...wrapped(more.length === 0 ? seen : `${seen} More: ${more.join(', ')}`),
   ]
 }
 
 /** An agent reads the DCS once per cycle, so the age of that reading matters only when its lease is about to end. */
-function staleWords({ storeHeardMsAgo, settings }: ClusterState): string {
+function dcsAgeText({ storeHeardMsAgo, settings }: ClusterState): string {
   return storeHeardMsAgo > Math.max(1000, (2 * settings.ttlMs) / 3)
     ? `, which last heard from the DCS ${spanText(storeHeardMsAgo)} ago`
     : ''
 }
 
-function lastLines(last: Story, lockOwner: string | null, width: number, cuts: Brevity): readonly string[] {
+function lastIncidentLines(
+  last: Story,
+  lockOwner: string | null,
+  width: number,
+  omitted: Omissions,
+): readonly string[] {
   const texts = isOvertaken(last, lockOwner)
     ? [`${overtakenWords(lockOwner)} Before it: ${storyTitle(last)}`]
-    : [storyTitle(last), ...(cuts.cause ? [] : [reasonWords(last)])]
+    : [storyTitle(last), ...(omitted.cause ? [] : [reasonWords(last)])]
   const [first = '', ...rest] = texts.flatMap((text) => wrap(text, width - 6, '      '))
   return [`LAST  ${first.trimStart()}`, ...rest]
 }
 
-const HEAD = ['Member', 'Role', 'State', 'TL', 'Received', 'Replayed', 'Could take over']
+const HEADERS = ['Member', 'Role', 'State', 'TL', 'Received', 'Replayed', 'Could take over']
 
 /** The last column is wrapped, unless long member names leave it narrower than this many characters. */
 const LAST_COLUMN_MIN = 20
 
 function memberLines({ members, witnesses }: ClusterState, width: number): string[] {
   if (members.length === 0) return []
-  const rows = [HEAD, ...members.map(memberCells), ...witnesses.map(witnessWords)]
-  const widths = HEAD.slice(0, -1).map((_, at) => Math.max(...rows.map((row) => displayWidth(row[at] ?? ''))))
+  const rows = [HEADERS, ...members.map(memberCells), ...witnesses.map(witnessWords)]
+  const widths = HEADERS.slice(0, -1).map((_, at) => Math.max(...rows.map((row) => displayWidth(row[at] ?? ''))))
   return rows.flatMap((row) => {
     const start = widths
       .map((most, at) => (row[at] ?? '') + ' '.repeat(most + 2 - displayWidth(row[at] ?? '')))
@@ -144,11 +151,13 @@ function memberCells(member: MemberState): string[] {
     roleCell(member),
     answers ? state : `silent${silentForMs === null ? '' : ` ${spanText(silentForMs)}`}`,
     timeline === null ? '' : String(timeline),
-    ...[member.receivedBehind, member.replayedBehind].map((bytes) => (member.hasDiverged ? 'diverged' : behind(bytes))),
+    ...[member.receivedBehind, member.replayedBehind].map((bytes) =>
+      member.hasDiverged ? 'diverged' : lagText(bytes),
+    ),
     takeoverCell(member),
   ]
 }
 
-function behind(bytes: number | null): string {
+function lagText(bytes: number | null): string {
   return bytes === null ? '' : bytes === 0 ? 'all' : `${bytesText(bytes)} behind`
 }

@@ -1,7 +1,11 @@
 /**
  * Plans `swap-clusters`, which exchanges the roles of a primary cluster (the source) and its standby cluster (the target) without losing a commit.
- * The two may share no DCS, so each keeps a record of the swap in its own dynamic configuration.
- * Both are `prepared`, the source is `demoted` and publishes its shutdown checkpoint, and the target is `promoted` once it has that checkpoint.
+ * The two may share no DCS, so each (a `Side`) keeps a record of the swap in its own dynamic configuration. The command reads both, takes the one
+ * step that `nextStep` returns, and repeats, so it can be resumed at any point. The phases in the records are:
+ * 1. Both are `prepared`.
+ * 2. The source is `demoted`, and publishes its shutdown checkpoint.
+ * 3. The target is `promoted` once it has that checkpoint.
+ *
  * Invariant: at most one of them takes writes. One compare-and-set makes the target either `promoted` or `aborted`, and only after `aborted` is the
  * source promoted again.
  */
@@ -49,6 +53,7 @@ export function newRun(newId: string, address: Address | null): Run {
   return { newId, address, mayBegin: true, abortsId: null, versions: null, mark: null }
 }
 
+/** Updates the run's state after each read of both clusters. `wanted` is the cluster that the user wants as the primary. */
 export function afterLook(run: Run, { wanted, other }: Sides): Run {
   const versions = `${wanted.view.config?.version} ${other.view.config?.version}`
   const [position = null] = [wanted, other].flatMap(({ leader }) => (leader.kind === 'primary' ? [leader.lsn] : []))
@@ -113,10 +118,10 @@ export function nextStep(sides: Sides, run: Run): Step {
       `${target.name} was demoted by hand during the swap; remove cluster_swap from both clusters with edit-config`,
     )
   // The source's record and its role contradict each other or belong to another swap, as after a change by hand.
-  const isBroken = pair.own
+  const isInconsistent = pair.own
     ? (pair.own.phase === 'demoted') !== isStandby(source)
     : counterpart !== null || isStandby(source)
-  if (isBroken || run.abortsId === swap.id)
+  if (isInconsistent || run.abortsId === swap.id)
     return write(
       target,
       withClusterSwap(target.document, { ...swap, phase: 'aborted' }),
@@ -136,11 +141,16 @@ interface Pair {
 
 /** The step while neither cluster is the target of a swap: clean up after an earlier one, report the outcome, or begin. */
 function beginOrEnd({ wanted, other }: Sides, run: Run): Step {
-  const left = [wanted, other].find(({ settings }) => settings.clusterSwap)
+  const withStaleRecord = [wanted, other].find(({ settings }) => settings.clusterSwap)
   if (isStandby(wanted) && isStandby(other))
     // Neither cluster is promoted here: a demoted source is promoted again only after its target has recorded that the swap is aborted.
     return refuse(`both ${wanted.name} and ${other.name} are standby clusters, and no swap between them is in progress`)
-  if (left) return write(left, withoutSwap(left), `Remove what an earlier swap left in ${left.name}`)
+  if (withStaleRecord)
+    return write(
+      withStaleRecord,
+      withoutSwap(withStaleRecord),
+      `Remove what an earlier swap left in ${withStaleRecord.name}`,
+    )
   if (!isStandby(wanted))
     return wanted.view.initialize === other.view.initialize
       ? (awaitPrimary(wanted) ?? { kind: 'done' })
@@ -154,6 +164,7 @@ function beginOrEnd({ wanted, other }: Sides, run: Run): Step {
     : write(wanted, preparedTarget(wanted, other, run.newId), `Prepare ${wanted.name}`)
 }
 
+/** The next step of a swap that goes ahead: prepare the source, demote it, wait for its checkpoint, promote the target. */
 function advance({ source, target, swap, own }: Pair, run: Run): Step {
   const { id } = swap
   if (!own) return write(source, preparedSource(source, target, id), `Prepare ${source.name}`)

@@ -142,7 +142,7 @@ function commonSite(records: readonly MemberRecord[], columns: readonly ColumnNa
     : ''
 }
 
-/** Spec ctl.md 4.4. */
+/** `extent` says what the table covers: a plain cluster, one Citus group, or all Citus groups (`formation`). See spec ctl.md 4.4. */
 function title({ cluster, extent, groups }: Snapshot): string {
   if (extent === 'formation') return ` Citus cluster: ${cluster} `
   const [{ number, view }] = groups

@@ -44,31 +44,37 @@ async function serverSetup(session: Session, scope: string, group: Group): Promi
   }
 }
 
-/** Warns of pg_cron jobs whose `cron.job.nodeport` is still the port of `left`, the cluster that clients leave. */
-export async function warnOfJobs({ log }: Pick<Session, 'log'>, left: LeaderServer, next: LeaderServer): Promise<void> {
-  const [from, to] = [Number(left.login.port), Number(next.login.port)]
+/** Warns of pg_cron jobs whose `cron.job.nodeport` is still the port of `source`, the cluster that clients leave. */
+export async function warnOfJobs(
+  { log }: Pick<Session, 'log'>,
+  source: LeaderServer,
+  next: LeaderServer,
+): Promise<void> {
+  const [from, to] = [Number(source.login.port), Number(next.login.port)]
   const sql = `SELECT current_setting('cron.database_name', true) WHERE current_setting('cron.use_background_workers', true) = 'off'`
-  const database = (await left.rows(MAINTENANCE_DATABASE, sql))[0]?.[0]
+  const database = (await source.rows(MAINTENANCE_DATABASE, sql))[0]?.[0]
   if (!database || from === to) return
   // An error is ignored, because pg_cron's library can be loaded although the extension or its database does not exist.
-  const jobs = await left.rows(database, `SELECT jobid FROM cron.job WHERE nodeport = ${from} LIMIT 1`).catch(() => [])
+  const jobs = await source
+    .rows(database, `SELECT jobid FROM cron.job WHERE nodeport = ${from} LIMIT 1`)
+    .catch(() => [])
   if (jobs.length > 0)
     log.warning(
       `${database}: pg_cron jobs connect to the cluster that clients leave. After the cutover: UPDATE cron.job SET nodeport = ${to} WHERE nodeport = ${from}`,
     )
 }
 
-/** Warns of materialized views and unlogged tables, which are not replicated. @param left the cluster that clients leave */
+/** Warns of materialized views and unlogged tables, which are not replicated. @param source the cluster that clients leave */
 export async function warnOfContents(
   { log }: Pick<Session, 'log'>,
-  left: Server,
+  source: Server,
   { slots }: UpgradeRecord,
 ): Promise<void> {
   const sql = `SELECT relkind, count(*), array_to_string((array_agg(class.oid::regclass ORDER BY relname))[:${NAMES_MAX}], ', ')
     FROM pg_class AS class JOIN pg_namespace AS schema ON schema.oid = relnamespace
     WHERE (relkind = 'm' OR relkind = 'r' AND relpersistence = 'u') AND ${USER_SCHEMA} GROUP BY 1`
   for (const database of Object.keys(slots))
-    for (const [kind, count, names] of await left.rows(database, sql)) {
+    for (const [kind, count, names] of await source.rows(database, sql)) {
       const what =
         kind === 'm'
           ? 'Materialized views are not replicated. Refresh'

@@ -22,7 +22,7 @@ interface Props {
   readonly onCreated: (name: string) => Promise<void>
 }
 
-/** The form, and beside it the manifest that it creates. */
+/** The page of the kubectl plugin that creates a cluster: a form, and beside it the resulting manifest. */
 export function NewCluster(props: Props) {
   const [image, setImage] = useState<ImageVersions | null>(null)
   useEffect(() => {

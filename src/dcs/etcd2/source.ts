@@ -14,9 +14,9 @@ interface Deps {
 }
 
 /**
- * Follows the prefix with requests that wait for the next event after a known index. The server remembers only the last 1,000 events of its
- * whole key space. If more have passed, or none has come for a while, all keys are read again. That read needs a quorum, so it also detects
- * a server that has lost touch with the others.
+ * Feeds the agent's cached copy of the cluster's keys (the `Sink`) from etcd's API v2. It follows the key prefix with long-polling requests that wait
+ * for the next event after a known index. The server remembers only the last 1,000 events of its whole key space. If more have passed, or none has
+ * come for a while, all keys are read again. That read needs a quorum, so it also detects a server that has lost touch with the others.
  */
 export class PrefixSource implements Source {
   readonly #deps: Deps
@@ -36,30 +36,30 @@ export class PrefixSource implements Source {
     const { prefix, clock, timing } = this.#deps
     // No change from now on is missed: either the first wait for an event returns it, or the next listing shows it.
     sink.began()
-    let known = revision
+    let lastRevision = revision
     while (!signal.aborted) {
-      const event = await this.#next(known, signal)
+      const event = await this.#nextEvent(lastRevision, signal)
       if (signal.aborted) break
       if (event.kind === 'trouble') return trouble(event.reason)
       const change = event.kind === 'event' ? readNode(prefix, event.node) : null
       if (change) {
         sink.changed([change])
-        known = change.revision
+        lastRevision = change.revision
         continue
       }
       const listing = await withBudget(clock, timing().retryTimeoutMs, signal, (budget) => this.list(budget))
       if (typeof listing === 'string') return trouble(listing)
       sink.listed(listing)
-      known = listing.revision
+      lastRevision = listing.revision
     }
     return DROPPED
   }
 
-  #next(known: string, signal: AbortSignal): Promise<Waited> {
+  #nextEvent(lastRevision: string, signal: AbortSignal): Promise<WaitResult> {
     const { gateway, prefix, clock, timing } = this.#deps
     // The leader renews its key in each cycle, so in a healthy cluster an event arrives within this time.
     return withBudget(clock, timing().loopWaitMs * 1.5, signal, async (budget) => {
-      const query = { wait: 'true', recursive: 'true', waitIndex: String(BigInt(known) + 1n) }
+      const query = { wait: 'true', recursive: 'true', waitIndex: String(BigInt(lastRevision) + 1n) }
       const answer = await gateway.wait({ method: 'GET', path: pathOf(prefix), query }, budget)
       if (budget.signal.aborted) return { kind: 'list' }
       if (answer.kind === 'unreachable') return { kind: 'trouble', reason: answer.reason }
@@ -72,7 +72,7 @@ export class PrefixSource implements Source {
   }
 }
 
-type Waited =
+type WaitResult =
   | { readonly kind: 'event'; readonly node: JsonObject }
   /** Everything has to be read again. */
   | { readonly kind: 'list' }

@@ -10,7 +10,7 @@ function isTogether(atomic: Atomic, key: string, other: string): boolean {
   return key === other || atomic === 'tree' || atomic.some((group) => group.includes(key) && group.includes(other))
 }
 
-/** Conditions for a write of `key`: those that the store can check while it writes, and the others. */
+/** Splits the conditions for a write of `key`: the DCS can check `within` atomically with the write, and `beyond` only in a separate step. */
 export function split(
   atomic: Atomic,
   key: string,

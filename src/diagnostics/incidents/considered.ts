@@ -3,7 +3,10 @@ import { isTaking } from './leader-changes.ts'
 import { verdictWords } from './step-words.ts'
 import type { Story } from './story.ts'
 
-/* Tells for `matriarchctl why` how the members judged each candidate in an election. A `Story` is one incident. */
+/*
+ * Tells for `matriarchctl why` how the members judged each candidate in an election. A `Story` is one incident. In a change of leader, its `anchor`
+ * is the event in which the lock was acquired, and `leaders` names the leaders before and after.
+ */
 
 /** The verdict of the member `by` on a candidate for the leader lock. */
 export interface Considered {
@@ -18,13 +21,13 @@ export interface Considered {
 /** Returns the last verdict on each candidate that was considered during an incident. */
 export function consideredIn({ events, leaders, anchor }: Story): readonly Considered[] {
   const found = new Map<string, Considered>()
-  const last = leaders && isTaking(anchor) ? anchor.at : Number.POSITIVE_INFINITY
+  const decidedAt = leaders && isTaking(anchor) ? anchor.at : Number.POSITIVE_INFINITY
   // The former and the new leader made the choice, so only their verdicts are shown. If neither recorded one, all verdicts are shown.
   const judges = events.filter(({ kind }) => kind === 'considered').map(({ member }) => member)
-  const known = [leaders?.before, leaders?.after].filter(
+  const judgingLeaders = [leaders?.before, leaders?.after].filter(
     (member) => typeof member === 'string' && judges.includes(member),
   )
-  const deciders = known.length > 0 ? known : judges
+  const deciders = judgingLeaders.length > 0 ? judgingLeaders : judges
   for (const event of events) {
     const { member, at } = event
     if (isStep(event, 'decided', 'stand back')) {
@@ -38,7 +41,7 @@ export function consideredIn({ events, leaders, anchor }: Story): readonly Consi
         ...(rule === null ? {} : { rule }),
       })
     }
-    if (event.kind !== 'considered' || (leaders && (at > last || !deciders.includes(member)))) continue
+    if (event.kind !== 'considered' || (leaders && (at > decidedAt || !deciders.includes(member)))) continue
     const verdict = textOf(event.detail.verdict) ?? ''
     found.set(`${member} ${event.what}`, { by: member, member: event.what, verdict, words: verdictWords(event.detail) })
   }

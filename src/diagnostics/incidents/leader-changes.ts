@@ -4,9 +4,9 @@ import { isNotable, isWell, partOf, wasFollowing } from './notable.ts'
 import type { Request, Story } from './story.ts'
 
 /*
- * Finds the failovers and switchovers in the members' merged journals, for `matriarchctl why`. Each acquisition of the leader lock (a taking)
- * is the `anchor` of one incident (a `Story`), which reaches back to its first cause and forward to its consequences. Any journal may be
- * missing or may have lost its end in a crash, so what the other members saw fills in.
+ * Finds the failovers and switchovers in the members' merged journals, for `matriarchctl why`. Each acquisition of the leader lock is the `anchor` of
+ * one incident (a `Story`), which reaches back to its first cause and forward to its consequences. Any journal may be missing or may have lost its
+ * end in a crash, so what the other members saw fills in.
  */
 
 /** Events up to this long after the lock was taken belong to the change of leader, such as the promotion and the replicas' rejoining. */
@@ -22,7 +22,7 @@ const RELEASE_MS = 5000
 const REQUEST_MS = 180_000
 
 /** A member acquired the lock. The event is from its own journal, or from another member's if its own cannot be read. */
-interface Taking {
+interface Acquisition {
   readonly at: number
   readonly member: string
   readonly event: JournalEvent
@@ -78,24 +78,25 @@ export function causesOf({ events, leaders, anchor }: Story): readonly JournalEv
   )
 }
 
-function takingsIn(events: readonly JournalEvent[]): readonly Taking[] {
+/** Lists the acquisitions by time: those that members journalled themselves, and those that only other members saw. */
+function acquisitionsIn(events: readonly JournalEvent[]): readonly Acquisition[] {
   const own = events.filter(isTaking).map((event) => ({ at: event.at, member: event.member, event }))
-  const seen = events.flatMap((event): Taking[] => {
+  const seen = events.flatMap((event): Acquisition[] => {
     const member = isStep(event, 'saw', 'leader') ? textOf(event.detail.to) : null
     const isKnown = own.some((one) => one.member === member && Math.abs(one.at - event.at) < CONSEQUENCE_MS)
     return member === null || isKnown || isLeaderFoundAtStart(events, event) ? [] : [{ at: event.at, member, event }]
   })
   const all = [...own, ...seen].sort((one, other) => one.at - other.at)
-  return all.filter((one, i) => own.includes(one) || !isSameTaking(all[i - 1], one, events))
+  return all.filter((one, i) => own.includes(one) || !isSameAcquisition(all[i - 1], one, events))
 }
 
 /**
  * Whether two events report the same acquisition of the lock, as several members may see it. The later event is a new acquisition only if the
  * member that journalled it saw that leader lose the key in between.
  */
-function isSameTaking(
-  previous: Taking | undefined,
-  { at, member, event }: Taking,
+function isSameAcquisition(
+  previous: Acquisition | undefined,
+  { at, member, event }: Acquisition,
   events: readonly JournalEvent[],
 ): boolean {
   if (previous?.member !== member) return false
@@ -115,11 +116,15 @@ function isLeaderFoundAtStart(events: readonly JournalEvent[], look: JournalEven
   return before !== undefined && isStep(before, 'did', 'start agent')
 }
 
-/** Returns an incident for each acquisition of the lock, even by the same member, with its causes and consequences. */
+/**
+ * Returns an incident for each acquisition of the lock, even by the same member. The first pass finds where each begins: at the request for it, or
+ * else at the first fault since the former leader was last healthy. The second finds where it ends: after `CONSEQUENCE_MS`, or when another incident
+ * begins.
+ */
 export function leaderChanges(events: readonly JournalEvent[]): Story[] {
-  const takings = takingsIn(events)
-  const starts = takings.map((taking, i) => {
-    const previous = takings[i - 1] ?? null
+  const acquisitions = acquisitionsIn(events)
+  const starts = acquisitions.map((taking, i) => {
+    const previous = acquisitions[i - 1] ?? null
     const before = events.filter(({ at }) => at > (previous?.at ?? -1) && at <= taking.at)
     const former = formerLeader(before, taking, previous)
     // A fault from which the former leader had recovered is no cause of this change.
@@ -227,8 +232,8 @@ function isRecovery(event: JournalEvent): boolean {
 
 /** Names the client that requested a switchover or failover. Returns `null` for a switchover that was scheduled long before. */
 function switchoverAsker(before: readonly JournalEvent[], at: number): string | null {
-  const isIt = (request: string): boolean => ['POST /switchover', 'POST /failover'].includes(request)
-  return askerIn(before, { from: at - REQUEST_MS, until: Number.POSITIVE_INFINITY }, isIt)
+  const isChangeRequest = (request: string): boolean => ['POST /switchover', 'POST /failover'].includes(request)
+  return askerIn(before, { from: at - REQUEST_MS, until: Number.POSITIVE_INFINITY }, isChangeRequest)
 }
 
 /** Whether the event begins a separate incident while the replicas are still joining the new leader. */
@@ -249,7 +254,11 @@ function beginsOtherIncident(event: JournalEvent, leader: string, former: string
  * Returns the last member that was seen to lose the leader key, or else the winner of the previous change of leader. An observed loss is preferred,
  * because another member may have led between two known acquisitions without its own acquisition being in any journal.
  */
-function formerLeader(before: readonly JournalEvent[], { event }: Taking, previous: Taking | null): string | null {
+function formerLeader(
+  before: readonly JournalEvent[],
+  { event }: Acquisition,
+  previous: Acquisition | null,
+): string | null {
   const seen = isStep(event, 'saw', 'leader') ? textOf(event.detail.from) : null
   return seen ?? before.map(lastLeaderIn).findLast((member) => member !== null) ?? previous?.member ?? null
 }
@@ -259,6 +268,7 @@ function isPossibleOnReplica(event: JournalEvent): boolean {
   return isShutdown || isStep(event, 'saw', 'store unreachable')
 }
 
+/** Whether the event can have cost the `former` leader its lock. */
 function isCause(event: JournalEvent, former: string | null): boolean {
   if (isStep(event, 'did', 'revoke leader key') || isStep(event, 'saw', 'leader key revoked'))
     return event.detail.leader === former

@@ -1,7 +1,7 @@
 /**
  * A data directory may be empty, unreadable, half copied or another cluster's, and PostgreSQL must not join the cluster with such data. This file
- * examines the directory for standing.ts, which gives the verdict (a `Standing`). It then carries that out: it stops the server, releases the lock,
- * or registers the data's system identifier in the `initialize` key.
+ * examines the directory for standing.ts, which gives the verdict. It then carries that out: it stops the server, releases the lock, or registers the
+ * data's system identifier in the `initialize` key.
  */
 import { NO_STATUS } from '../../cluster/keys/status.ts'
 import { isSystemIdentifier, leaderMember } from '../../cluster/keys/view.ts'
@@ -70,9 +70,10 @@ export async function examineDirectory(c: DiskScope & StandbyScope & Pick<Cycle,
 /** Writes the system identifier of usable data to `initialize` if that key has none. `null`: the cycle may go on with these data. */
 export async function admitData(c: RegisterScope, { obstacle, registers }: Standing): Promise<Obstacle | null> {
   if (registers === undefined) return obstacle
-  return (await register(c, registers)) ? null : { outcome: result('initialize-lost') }
+  return (await registerSystemId(c, registers)) ? null : { outcome: result('initialize-lost') }
 }
 
+/** The duty of a member whose data are unusable: it stands down, and fills an empty data directory by a bootstrap or a copy. */
 export async function handleUnusableData(c: Cycle, obstacle: Obstacle): Promise<CycleResult> {
   if (obstacle.server === 'disown') noteJoinAborted(c.memory)
   if (!(await standDown(c, obstacle))) return result('stop-failed')
@@ -82,7 +83,7 @@ export async function handleUnusableData(c: Cycle, obstacle: Obstacle): Promise<
 /** Stops the server and releases the lock, if the obstacle demands it. @returns false: the server could not be stopped */
 export async function standDown(c: Cycle, { server, releasesLock }: Omit<Obstacle, 'outcome'>): Promise<boolean> {
   // A server that still runs may take writes, so the lock and the fence stay. The fence's deadline is no longer extended, so it kills the server.
-  if (server === 'stop' && !(await stopWithoutFiles(c))) return false
+  if (server === 'stop' && !(await stopServerWithoutData(c))) return false
   if (server === 'stop' || releasesLock) {
     if ((await c.fence.endLostServer?.()) === false) return false
     await c.fence.disable()
@@ -92,7 +93,7 @@ export async function standDown(c: Cycle, { server, releasesLock }: Omit<Obstacl
 }
 
 /** @returns false: the server could not be stopped */
-async function stopWithoutFiles({
+async function stopServerWithoutData({
   postgres,
   lifecycle,
   settings,
@@ -106,7 +107,7 @@ async function stopWithoutFiles({
 }
 
 async function readDisk(c: DiskScope): Promise<Disk> {
-  const found = await unlessDiskHangs(c, () => lookAfterSettlingUnfinished(c))
+  const found = await unlessDiskHangs(c, () => inspectAfterCleanup(c))
   if (!found) return { kind: 'hanging' }
   if (found.value) return found.value
   const system = await c.dataDirectory.systemIdentifier(c.signal)
@@ -118,7 +119,7 @@ async function readDisk(c: DiskScope): Promise<Disk> {
  * Examines the data directory, after dealing with any marker of unfinished data. Every start, rewind, copy and bootstrap that a cycle begins
  * comes after this step. `null`: there are files to work with.
  */
-async function lookAfterSettlingUnfinished(c: DiskScope): Promise<Disk | null> {
+async function inspectAfterCleanup(c: DiskScope): Promise<Disk | null> {
   const { dataDirectory } = c
   const { unfinished } = c.recovery
   let content = await dataDirectory.look()
@@ -132,22 +133,23 @@ async function lookAfterSettlingUnfinished(c: DiskScope): Promise<Disk | null> {
 }
 
 /**
- * Finds what could replace the data of an interrupted copy, rewind or bootstrap, so that they are not given up without a source. A leader key alone
- * does not show that there is a source for a copy: the key can outlive its host, and it may belong to an empty cluster that was created meanwhile.
+ * Finds what could replace the data of an interrupted copy, rewind or bootstrap, so that they are not given up without a source. `hands off` means
+ * that nothing may be touched. A leader key alone does not show that there is a source for a copy: the key can outlive its host, and it may belong to
+ * an empty cluster that was created meanwhile.
  */
 async function findReplacements(c: DiskScope): Promise<Replacements> {
   const { view, settings, signal } = c
   if (settings.paused || c.postgres.isAlive()) return 'hands off'
-  const isNamed = isSystemIdentifier(view.initialize)
+  const hasSystemId = isSystemIdentifier(view.initialize)
   const own = await c.dataDirectory.systemIdentifier(signal)
-  const isForeign = isNamed && own !== null && own !== view.initialize
+  const isForeign = hasSystemId && own !== null && own !== view.initialize
   const member = holdsLock(c) ? null : leaderMember(view)
   const source: Upstream | null = member ? { kind: 'member', member } : remoteMember(c)
   const hasBackup = c.copies.areMadeWithoutSource(settings)
   // A replica method that needs no source would not connect to the leader, so the leader is checked as a source for pg_basebackup.
   const options = { basebackupOnly: hasBackup }
   if (source && !isForeign && (await obstacleToCopy(c, source, options, signal)) === null) return 'leader'
-  const wouldBootstrap = !isNamed && c.bootstrap.isConfigured()
+  const wouldBootstrap = !hasSystemId && c.bootstrap.isConfigured()
   return !wouldBootstrap && hasBackup ? 'backup' : 'none'
 }
 
@@ -157,8 +159,8 @@ async function findReplacements(c: DiskScope): Promise<Replacements> {
  */
 async function runsAsUnknownStandby(c: StandbyScope): Promise<boolean> {
   const request = requestInForce(c)
-  const isOrderedToLead = request?.leader === null && request.candidate === c.name
-  return !isOrderedToLead && !c.callbacks.attempted && c.postgres.isAlive() && !(await isPrimary(c))
+  const isFailoverCandidate = request?.leader === null && request.candidate === c.name
+  return !isFailoverCandidate && !c.callbacks.attempted && c.postgres.isAlive() && !(await isPrimary(c))
 }
 
 /**
@@ -166,15 +168,16 @@ async function runsAsUnknownStandby(c: StandbyScope): Promise<boolean> {
  * positions and timelines are removed from the DCS first, so that the next cycle repeats their removal if it is interrupted.
  * @returns false: this member must not go on in this cycle
  */
-async function register(c: RegisterScope, system: string): Promise<boolean> {
+async function registerSystemId(c: RegisterScope, system: string): Promise<boolean> {
   const { initialize, status, sync } = c.view
   const control = await c.dataDirectory.controlData(c.signal)
   if (control && isUpgradedSince(c.view, c.name, control) && !(await forgetOldDatabase(c))) return false
   // These data may be restored from the backup of a standby, which can contain the marker that a new copy may lack WAL. The marker no longer applies
   // if a DBA has since promoted the data (they were shut down as a primary), and has removed the old cluster from the DCS.
-  const isNewBeginning = control?.clusterState === 'shut down' && status.version === null && sync.version === null
-  if (isNewBeginning && (await c.recovery.readDoubt())?.kind === 'copy') await setDoubt(c, null)
+  const isPromotedRestore = control?.clusterState === 'shut down' && status.version === null && sync.version === null
+  if (isPromotedRestore && (await c.recovery.readDoubt())?.kind === 'copy') await setDoubt(c, null)
   const isRefused = c.view.initialize !== initialize || (await replaceInitialize(c, system)).kind === 'refused'
+  // After a refused write, the cycle ends only if the DCS shows that another member has written another value.
   return !isRefused || !(await reloadView(c)) || [initialize, system].includes(c.view.initialize)
 }
 

@@ -1,5 +1,6 @@
 /*
- * Decides whether the data on this member's disk may take part in the cluster. That verdict is their `Standing`.
+ * Decides whether the data on this member's disk may take part in the cluster. A *database* here is a whole data directory, known by its system
+ * identifier.
  *
  * Invariants:
  * - The `initialize` key names one database, and data with another system identifier never join.
@@ -50,8 +51,9 @@ export interface Obstacle {
 export interface Standing {
   readonly obstacle: Obstacle | null
   readonly problem?: { readonly code: 'data_unusable' | 'foreign_data'; readonly text: string }
+  /** Lines for the log. */
   readonly notes?: readonly (readonly [level: 'warning' | 'error' | 'critical', text: string])[]
-  /** The system identifier that becomes the cluster's. */
+  /** The system identifier to write to the `initialize` key, which makes it the cluster's. */
   readonly registers?: string
 }
 
@@ -60,13 +62,13 @@ const INCOMPLETE =
 
 export function standingOf(facts: StandingFacts): Standing {
   const { disk, paused, holdsLock } = facts
-  const withoutLock = (asLeader: CycleResult, otherwise: Obstacle['outcome']): Obstacle => ({
+  const releasingLock = (asLeader: CycleResult, otherwise: Obstacle['outcome']): Obstacle => ({
     outcome: holdsLock ? asLeader : otherwise,
     releasesLock: holdsLock,
   })
   switch (disk.kind) {
     case 'database':
-      return ofDatabase(facts, disk.system)
+      return standingOfDatabase(facts, disk.system)
     case 'hanging':
       return { obstacle: { outcome: result('waiting-for-disk') } }
     case 'no database':
@@ -78,21 +80,21 @@ export function standingOf(facts: StandingFacts): Standing {
       }
     case 'unfinished': {
       if (paused)
-        return { obstacle: withoutLock(result('paused-lock-removed-not-running'), result('paused-not-running')) }
+        return { obstacle: releasingLock(result('paused-lock-removed-not-running'), result('paused-not-running')) }
       const next = result(disk.work === 'copy' ? 'wait-for-leader' : 'start-failed')
-      const obstacle = withoutLock(result('lock-removed-start-failed'), next)
+      const obstacle = releasingLock(result('lock-removed-start-failed'), next)
       // The server of an unfinished bootstrap outlives its agent. It is stopped, or it would be a second primary when the bootstrap is tried
       // again.
       return { obstacle: disk.work === 'setup' ? { ...obstacle, server: 'stop' } : obstacle }
     }
     case 'empty': {
       const next = paused ? result('paused-directory-empty') : 'fill'
-      return { obstacle: { ...withoutLock(result('lock-released-directory-empty'), next), server: 'stop' } }
+      return { obstacle: { ...releasingLock(result('lock-released-directory-empty'), next), server: 'stop' } }
     }
     case 'inaccessible': {
       const next = result('directory-inaccessible', disk.reason)
       return {
-        obstacle: { ...withoutLock(result('lock-released-directory-inaccessible'), next), server: 'stop' },
+        obstacle: { ...releasingLock(result('lock-released-directory-inaccessible'), next), server: 'stop' },
         problem: { code: 'data_unusable', text: `its data directory cannot be read: ${disk.reason}` },
         notes: [
           ['error', `The agent cannot read the data directory. Check its mount, owner and permissions: ${disk.reason}`],
@@ -107,20 +109,19 @@ export function isUnnamed(view: ClusterView, paused: boolean): boolean {
   return !isSystemIdentifier(view.initialize) && !isLocked(view) && !paused
 }
 
-function ofDatabase(facts: StandingFacts, system: string): Standing {
+function standingOfDatabase(facts: StandingFacts, system: string): Standing {
   const { view, paused, name } = facts
   if (isUnnamed(view, paused))
-    return facts.isUnknownStandby ? unknownStandby(name) : { obstacle: null, registers: system }
+    return facts.isUnknownStandby ? unknownStandbyStanding(name) : { obstacle: null, registers: system }
   const isForeign = isSystemIdentifier(view.initialize) && view.initialize !== system
-  // `isRejoining` only says that this member is not on the DCS's list of members that have rejoined. That list is kept, so the same is true of any
-  // later agent that is misconfigured with an unrelated database. Data therefore count as the site's former data only if the upgrade has recorded
-  // their system identifier.
-  const isFormer = facts.isRejoining && upgradeSystems(view.config?.document ?? {}).includes(system)
-  return isForeign && !isFormer ? foreign(facts, system) : { obstacle: null }
+  // Data with another system identifier are tolerated only if they are this site's own from before the partner's upgrade, which has recorded that
+  // identifier. `isRejoining` alone would also be true of any later agent that is misconfigured with an unrelated database.
+  const isPreUpgradeData = facts.isRejoining && upgradeSystems(view.config?.document ?? {}).includes(system)
+  return isForeign && !isPreUpgradeData ? foreignDataStanding(facts, system) : { obstacle: null }
 }
 
 /** The verdict on a standby that this agent has never managed. Its primary may run without an agent, so a promotion could cause a split-brain. */
-function unknownStandby(name: string): Standing {
+function unknownStandbyStanding(name: string): Standing {
   return {
     obstacle: { outcome: fatal('join-aborted'), server: 'disown' },
     notes: [
@@ -138,7 +139,10 @@ function unknownStandby(name: string): Standing {
  * The verdict on data with another system identifier. In a pause a DBA may be upgrading them, so the agent keeps running. Otherwise it exits,
  * and its last member key says why.
  */
-function foreign({ name, view: { initialize }, paused, holdsLock }: StandingFacts, system: string): Standing {
+function foreignDataStanding(
+  { name, view: { initialize }, paused, holdsLock }: StandingFacts,
+  system: string,
+): Standing {
   const both = `${initialize} != ${system}`
   if (paused)
     return {

@@ -28,6 +28,7 @@ export interface WalCheckFacts extends ClusterFacts {
   readonly start: PlannedStart
   /** The control file shows that it ended as a primary, without a clean shutdown. This is checked only if the WAL is damaged. */
   readonly hasCrashed: boolean
+  /** The WAL positions that the other members have reported. */
   readonly answers: readonly PeerStatus[]
 }
 
@@ -50,14 +51,19 @@ export function isReliedOn(facts: ClusterFacts, name: string): boolean {
   return isSyncActive(facts) && sync.voters.length > 0 && isSyncMember(sync, name)
 }
 
+/**
+ * Compares the end of the WAL with, in this order: the position that this member has published as the primary, the position of its slot on the
+ * leader, and the WAL of the other members. Only damage and the first two can prove that it has lost WAL of its own.
+ */
 export function checkWal(facts: WalCheckFacts): WalCheck {
   const { wal, name } = facts
   const kind = facts.start === 'standby' && !facts.hasCrashed ? 'unreadable' : 'unreadable primary'
   if (wal.damage !== null) return { objection: wal.damage, doubt: { kind, evidence: wal.damage } }
   const ownEnd = `its WAL ends at ${printLsn(wal.lsn)}`
+  // WAL up to `position` counts as lost only if the `sync` key relies on this member, and a torn last record does not explain the difference.
   const isLost = (position: Lsn): boolean =>
     isReliedOn(facts, name) && !(position % PAGE_BYTES === 0 && position <= wal.pagesEnd)
-  const published = publishedByItself(facts)
+  const published = ownPublishedLsn(facts)
   if (published !== null && published > wal.lsn) {
     const evidence = `${ownEnd}, but it had flushed ${printLsn(published)} as the primary`
     return { objection: evidence, doubt: isLost(published) ? { kind: 'lost', evidence } : null }
@@ -68,7 +74,7 @@ export function checkWal(facts: WalCheckFacts): WalCheck {
     const evidence = `${ownEnd}, but its replication slot had reached ${printLsn(confirmed)}`
     return { objection: evidence, doubt: { kind: 'lost', evidence } }
   }
-  const more = moreElsewhere(facts) ?? unknownVoter(facts)
+  const more = evidenceOfMoreWal(facts) ?? unknownVoter(facts)
   return { objection: more === null ? null : `${ownEnd}, but ${more}`, doubt: null }
 }
 
@@ -76,13 +82,13 @@ export function checkWal(facts: WalCheckFacts): WalCheck {
  * The WAL position in the DCS, if this member has published it itself. Until a new primary has written the history, the published position
  * may still be that of its predecessor.
  */
-function publishedByItself({ view: { status, history }, name, wal }: WalCheckFacts): Lsn | null {
+function ownPublishedLsn({ view: { status, history }, name, wal }: WalCheckFacts): Lsn | null {
   const current = Math.max(clusterTimeline(history), 1)
   const isOwn = status.leader?.name === name && (status.timeline ?? 1) === current
   return isOwn && wal.timeline <= current ? status.lastLsn : null
 }
 
-function moreElsewhere({ view, wal, answers }: WalCheckFacts): string | null {
+function evidenceOfMoreWal({ view, wal, answers }: WalCheckFacts): string | null {
   const ended = view.history?.records?.find(({ timeline }) => timeline === wal.timeline)
   if (ended && ended.lsn > wal.lsn) return `timeline ${wal.timeline} went on to ${printLsn(ended.lsn)}`
   for (const peer of answers) {

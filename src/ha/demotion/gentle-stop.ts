@@ -1,6 +1,7 @@
 /**
- * Once a primary has begun to stop, its open transactions are lost, and clients that no router holds get errors. An operator who asks for a gentle
- * stop, or has set `routing.required`, prefers a refusal. So the clients are held first, while the stop can still be called off.
+ * Once a primary has begun to stop, its open transactions are lost, and clients get errors unless a router holds them (pauses their PgBouncer). A
+ * user who asks for a gentle stop, or has set `routing.required`, would rather have the stop refused. So the clients are held first, while the stop
+ * can still be called off.
  */
 import type { HandoverReason } from '../../cluster/reports/routing.ts'
 import type { ClusterSettings } from '../../cluster/settings/settings.ts'
@@ -20,7 +21,7 @@ export interface PlannedStop {
  * A transaction that bypasses the poolers is ignored if it is younger than this: monitoring queries come and go, and the stop does not wait
  * for them.
  */
-const PASSING_MS = 1000
+const SHORT_TRANSACTION_MS = 1000
 
 /** Why the routers that are present do not allow a planned stop of the primary; `null`: they allow it. */
 export function missingRouters(
@@ -48,27 +49,30 @@ export async function objectionToStop(
   if (postgres.role !== 'primary' || (!stop.isGentle && routingRequired.length === 0)) return null
   const missing = missingRouters(memory.settings, stop.isGentle, routers.present)
   if (missing !== null) return missing
-  const unended = async (sinceMs: number): Promise<readonly OpenTransaction[]> =>
-    stop.isGentle ? ((await sql.openTransactions(signal)) ?? []).filter(({ ageMs }) => ageMs >= sinceMs) : []
+  const openLongerThan = async (minAgeMs: number): Promise<readonly OpenTransaction[]> =>
+    stop.isGentle ? ((await sql.openTransactions(signal)) ?? []).filter(({ ageMs }) => ageMs >= minAgeMs) : []
   // A transaction that is already older than the time limit is unlikely to end, so all other clients would be held in vain.
-  const long = await unended(limitMs)
-  if (long.length > 0) return unendedWords(long)
+  const long = await openLongerThan(limitMs)
+  if (long.length > 0) return openTransactionsText(long)
   // A checkpoint now leaves little to write for the shutdown checkpoint, during which clients wait.
   await repeatCheckpoint(ha.clock, () => sql.checkpoint(signal))
   const report = await letClientsWait(ha, stop.because, limitMs, signal)
-  const objection = objectionTo(report, routingRequired, stop.isGentle) ?? unendedWords(await unended(PASSING_MS))
+  const objection =
+    whyHoldFailed(report, routingRequired, stop.isGentle) ??
+    openTransactionsText(await openLongerThan(SHORT_TRANSACTION_MS))
   if (objection !== null) routers.release()
   return objection
 }
 
-function objectionTo({ unheld, open }: HoldReport, required: readonly string[], isGentle: boolean): string | null {
+/** `unheld` are the routers that have not paused their clients, and `open` counts the transactions that still run through the poolers. */
+function whyHoldFailed({ unheld, open }: HoldReport, required: readonly string[], isGentle: boolean): string | null {
   const failed = isGentle ? unheld : unheld.filter((router) => required.includes(router))
   if (failed.length > 0) return `clients do not wait at ${failed.join(', ')}`
   if (!isGentle || open === 0) return null
   return `${open} ${open === 1 ? 'transaction has' : 'transactions have'} not ended at the poolers`
 }
 
-function unendedWords(transactions: readonly OpenTransaction[]): string | null {
+function openTransactionsText(transactions: readonly OpenTransaction[]): string | null {
   if (transactions.length === 0) return null
   const each = transactions.map(({ pid, user, application, state, ageMs }) => {
     const program = application === '' ? '' : ` with ${application}`

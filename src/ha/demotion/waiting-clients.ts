@@ -1,7 +1,9 @@
 /**
- * Clients get errors while no server takes writes, unless their pooler holds them. So a planned stop first asks the routers to hold their clients.
- * That takes time in which the server still takes writes. When the agent exits, no cycle renews or watches the lock meanwhile, so the wait is then
- * bounded by the lease, and ends if the lock is lost.
+ * Clients get errors while no server takes writes, unless their pooler holds (pauses) them. So a planned stop first asks the routers, which control
+ * the poolers, to hold their clients. On a Citus worker, the coordinator is asked to hold its queries too.
+ *
+ * The server still takes writes during that wait. When the agent exits, no cycle renews or watches the lock any more, so the wait is then bounded by
+ * the lease, and ends if the lock is lost.
  */
 import { EMPTY_VIEW, isSystemIdentifier, lockOwner } from '../../cluster/keys/view.ts'
 import type { HandoverReason } from '../../cluster/reports/routing.ts'
@@ -15,7 +17,7 @@ import { deadlineEvent } from '../waiting.ts'
 import { did, type Ha } from '../world.ts'
 import { runsAnother } from './handover.ts'
 
-type Holder = Pick<Ha, 'memory' | 'journal' | 'log' | 'postgres' | 'routers' | 'coordinator'>
+type HoldScope = Pick<Ha, 'memory' | 'journal' | 'log' | 'postgres' | 'routers' | 'coordinator'>
 type LockWatcher = Pick<Ha, 'name' | 'memory' | 'clock' | 'dcs' | 'log'>
 
 /**
@@ -24,7 +26,7 @@ type LockWatcher = Pick<Ha, 'name' | 'memory' | 'clock' | 'dcs' | 'log'>
  * @param work stops the server. It must pass `beforeSignal` on to the stop request, because that hook is what holds the clients.
  */
 export async function whileClientsWait<T>(
-  ha: Holder,
+  ha: HoldScope,
   because: HandoverReason,
   work: (hook: Pick<StopRequest, 'beforeSignal'>) => Promise<T>,
 ): Promise<T> {
@@ -49,7 +51,7 @@ export async function whileClientsWait<T>(
  * only a part of the lease that is left.
  */
 export async function letClientsWaitForShutdown(
-  ha: Holder & LockWatcher & Pick<Ha, 'sql'>,
+  ha: HoldScope & LockWatcher & Pick<Ha, 'sql'>,
   signal: AbortSignal,
 ): Promise<void> {
   const { memory, postgres, sql, routers, coordinator, clock } = ha
@@ -60,28 +62,29 @@ export async function letClientsWaitForShutdown(
   if (memory.settings.paused || !isLeader(ha) || postgres.role !== 'primary') return
   if (!isLockInForce(ha)) return
   const leftMs = (): number => elapsedMs(clock.now(), memory.lease.until)
-  await whileLocked(ha, signal, async (locked) => {
+  await runUntilLockIsLost(ha, signal, async (untilLockLost) => {
     // A checkpoint now shortens the shutdown checkpoint, during which clients wait.
-    await withBudget(ha.clock, leftMs() / 4, locked, (budget) =>
+    await withBudget(ha.clock, leftMs() / 4, untilLockLost, (budget) =>
       repeatCheckpoint(clock, () => sql.checkpoint(budget.signal)),
     )
-    if (locked.aborted) return
+    if (untilLockLost.aborted) return
     const limitMs = leftMs() / 3
     await Promise.all([
-      asksRouters && letClientsWait(ha, 'shutdown', Math.min(memory.settings.routingHoldLimitMs, limitMs), locked),
-      coordinator.hold(limitMs, locked),
+      asksRouters &&
+        letClientsWait(ha, 'shutdown', Math.min(memory.settings.routingHoldLimitMs, limitMs), untilLockLost),
+      coordinator.hold(limitMs, untilLockLost),
     ])
   })
 }
 
 /** How often the DCS is read even without an event. */
-const LOOK_AGAIN_MS = 1000
+const DCS_POLL_MS = 1000
 
 /**
  * Runs `work` while the agent exits. The server still takes writes, and no cycle watches the lock any more. If the DCS ends the lock early,
  * the work is aborted, so that the server can be stopped before another member is promoted.
  */
-async function whileLocked(
+async function runUntilLockIsLost(
   ha: LockWatcher,
   parent: AbortSignal,
   work: (signal: AbortSignal) => Promise<void>,
@@ -110,7 +113,7 @@ async function endWhenLockIsLost(ha: LockWatcher, ending: AbortController): Prom
       ending.abort()
       return
     }
-    await deadlineEvent(ha, LOOK_AGAIN_MS, signal, ['leader'])
+    await deadlineEvent(ha, DCS_POLL_MS, signal, ['leader'])
   }
 }
 

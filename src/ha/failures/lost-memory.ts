@@ -6,10 +6,9 @@ import { beginRestart, type RestartScope } from '../requests/restart.ts'
 import type { Cycle } from '../world.ts'
 
 /**
- * Restarts a server that refuses every login because its shared memory segments were removed, as systemd's RemoveIPC does. That cures it, and
- * unlike a failover loses no commit. If it happens again soon, there is no second restart, and the stall leads to a failover. `null`: no
- * restart.
- * This applies to replicas too. In a pause the agent restarts no server.
+ * Restarts a primary or replica that refuses every login because its shared memory segments were removed, as systemd's RemoveIPC does. That cures it,
+ * and unlike a failover loses no commit. If it happens again soon, there is no second restart, and the stall leads to a failover.
+ * @returns `null` if no restart has begun
  */
 export function restartForLostMemory(c: RestartScope & Pick<Cycle, 'settings' | 'probes'>): CycleResult | null {
   const { memory, settings, probes, clock, log } = c

@@ -29,23 +29,23 @@ export interface Enrollment {
 }
 
 /**
- * The possible voters: the replicas, and the Raft voters that may be witnesses. A replica of a release before 5.1 publishes no Raft address
- * and could not ask a witness for its consent, so no witness votes in a cluster with such a replica.
+ * The possible voters: the replicas, and the Raft voters that may be witnesses (members of the built-in Raft without PostgreSQL). A replica of a
+ * release before 5.1 publishes no Raft address and could not ask a witness for its consent, so no witness votes in a cluster with such a replica.
  */
 export function candidatesOf(replicas: readonly Member[], group: RaftGroup | null): readonly Candidate[] {
-  const known = [group?.self, ...replicas.map(({ data }) => raftAddressOf(data))]
-  const possibleWitnesses = known.includes(undefined) ? [] : (group?.members ?? [])
+  const memberAddresses = [group?.self, ...replicas.map(({ data }) => raftAddressOf(data))]
+  const possibleWitnesses = memberAddresses.includes(undefined) ? [] : (group?.members ?? [])
   return [
     ...replicas.map(({ name, data }) => ({ name, url: data.apiUrl })),
     ...possibleWitnesses
-      .filter(({ address, isVoter, isConnected }) => isVoter && isConnected && !known.includes(address))
+      .filter(({ address, isVoter, isConnected }) => isVoter && isConnected && !memberAddresses.includes(address))
       .map(({ address }) => ({ name: `the witness at ${address}`, url: witnessUrl(address) })),
   ]
 }
 
 /**
- * A former leader whose key still shows it as a primary is probably the host that was just lost, and waiting for its answer would leave
- * the successor unarmed. If it does answer, it is invited later.
+ * Leaves out a former leader whose key still shows it as a primary. That is probably the host that was just lost, and waiting for its answer would
+ * leave the new primary without fast failover. If it does answer, it is invited later.
  */
 export function withoutFormerLeader(candidates: readonly Candidate[], others: readonly Member[]): readonly Candidate[] {
   const former = others
@@ -86,6 +86,7 @@ export function nonVotersAmong(replicas: readonly Member[], voters: readonly Vot
     .filter(({ name }) => !voters.some((voter) => voter.name === name))
 }
 
+/** Returns the enrolled voter, or why this candidate cannot vote. `evidence` remembers the slow round trips. */
 async function enrollOne(
   c: Enrolling,
   { name, url }: Candidate,
@@ -95,8 +96,8 @@ async function enrollOne(
   if (url === null) return `${name}: it has no REST address`
   // A timeout below the default must not exclude a voter, so the round trip is judged by the default. The heartbeats show later whether the
   // shorter timeout can be used.
-  const judgedMs = Math.max(timeoutMs, PEER_LEASE_MS.default)
-  const { roundTripMs, silenceMs } = peerTiming(judgedMs)
+  const referenceTimeoutMs = Math.max(timeoutMs, PEER_LEASE_MS.default)
+  const { roundTripMs, silenceMs } = peerTiming(referenceTimeoutMs)
   const sentAt = c.clock.now()
   const answer = await withBudget(c.clock, silenceMs, c.signal, (budget) =>
     c.send(url, { kind: 'enroll', leader: c.name, timeout_ms: timeoutMs }, budget),
@@ -110,7 +111,7 @@ async function enrollOne(
       return `${name}: its answer was read too late, because the agent of ${c.name} was starved of CPU or memory`
     // The time is rounded because the text goes into the member key, and each change of it is a DCS write.
     const shownMs = Math.ceil(c.evidence.noteRoundTrip(name, sentAt, c.clock.now()) / 10) * 10
-    const limit = `the ${roundTripMs} ms that fast_failover_timeout ${judgedMs / 1000} allows`
+    const limit = `the ${roundTripMs} ms that fast_failover_timeout ${referenceTimeoutMs / 1000} allows`
     return `${name}: the round trip exceeds ${limit}; it takes up to ${shownMs} ms, and ${timeoutAdvice(shownMs * ROUND_TRIP_SHARE)}`
   }
   return { name, url, ticket: answer.ticket }

@@ -1,9 +1,10 @@
 /**
- * With fast failover the primary holds a short peer lease from its voters, who may revoke the leader key when its heartbeats end. To disarm is to end
- * that lease safely: enough voters release the primary from it, or the primary rewrites the key so that a revocation fails.
+ * With fast failover the primary holds a short *peer lease* from its *voters* (standbys or a witness), and renews it by heartbeats. If these end, the
+ * voters may revoke the leader key, and the lease guard, a separate process, suspends PostgreSQL before they can. To *disarm* is to end that lease
+ * safely: enough voters release the primary from it, or the primary rewrites the key so that a revocation fails.
  *
  * Heartbeats, releases and rewrites of the leader key can be answered late, when the primary has other voters or has been replaced. So each peer
- * lease is an epoch with its own tickets (the IDs that the voters have given their votes), and an answer counts only for the epoch that has asked.
+ * lease is an *epoch* with its own tickets (tokens that the voters chose when they enrolled), and an answer counts only for the epoch that has asked.
  * Once an epoch has ended, no answer to its heartbeats extends the guard's lease.
  */
 import type { Member } from '../../cluster/keys/member.ts'
@@ -34,19 +35,26 @@ export type EpochEnd = 'disarmed' | 'lost'
 export class Epoch {
   readonly voters: readonly Voter[]
   readonly enrolledMs: number
+  /** An earlier agent began this epoch, so it can only be disarmed. */
   readonly isInherited: boolean
   readonly #c: Scope
   readonly #ended: Wakeup
-  readonly #noteSilence: NoteSilence
+  readonly #recordSilence: NoteSilence
+  /** The heartbeats that each voter has acknowledged. `needed` is how many voters it takes to renew the lease. */
   #heard: Acknowledgements
-  /** The sessions through which the guard can renew the lease without this agent (echoes.ts), in the order of the voters. */
+  /**
+   * An *echo* is a query from the guard to a voter's PostgreSQL, which renews the lease without this agent. These are its sessions, in the order of
+   * the voters.
+   */
   readonly #echoes: readonly VoterEcho[]
+  /** The tickets of the voters that have released the primary. */
   readonly #releases = new Set<string>()
   #nonVoters: readonly NonVoter[]
   #others: readonly Member[] | null = null
-  #lock: Version | null
+  /** The version of the leader key that the heartbeats name. */
+  #lockVersion: Version | null
   #sequence = 0
-  #namedMs: number
+  #announcedMs: number
   #end: EpochEnd | null = null
   #hasLoggedFailure = false
 
@@ -62,11 +70,11 @@ export class Epoch {
     this.#echoes = voters.map((_, i) => new VoterEcho(scope, i, timeoutMs))
     this.#nonVoters = nonVoters
     this.enrolledMs = timeoutMs
-    this.#namedMs = timeoutMs
+    this.#announcedMs = timeoutMs
     this.isInherited = lock === null
-    this.#lock = lock
+    this.#lockVersion = lock
     this.#ended = new Wakeup(scope.clock)
-    this.#noteSilence = noteSilence
+    this.#recordSilence = noteSilence
     this.#heard = new Acknowledgements(voters, { sentAt: scope.clock.now(), timeoutMs }, noteSilence)
   }
 
@@ -77,7 +85,7 @@ export class Epoch {
 
   /** The timeout that the newest heartbeat has named. It differs from `timeoutMs` until enough voters have acknowledged the change. */
   get namedMs(): number {
-    return this.#namedMs
+    return this.#announcedMs
   }
 
   get timing(): PeerTiming {
@@ -111,6 +119,7 @@ export class Epoch {
       void this.#echoes[i]?.tend(others.find(({ name }) => name === voter.name))
   }
 
+  /** Whether enough voters have an echo session for the guard to renew the lease by itself. */
   get hasEchoes(): boolean {
     return this.#echoes.filter(({ announcement }) => announcement).length >= this.#heard.needed
   }
@@ -120,8 +129,8 @@ export class Epoch {
     const failed = this.voters.flatMap(({ name }, i) =>
       this.#echoes[i]?.failure ? [`${name}: ${this.#echoes[i].failure}`] : [],
     )
-    const left = this.voters.filter((one) => !isWitness(one)).length - failed.length
-    return left < this.#heard.needed ? (failed[0] ?? null) : null
+    const usable = this.voters.filter((one) => !isWitness(one)).length - failed.length
+    return usable < this.#heard.needed ? (failed[0] ?? null) : null
   }
 
   /** The voters that have acknowledged nothing for `ms`. */
@@ -161,7 +170,7 @@ export class Epoch {
     this.#heard = new Acknowledgements(
       this.voters,
       { sentAt: clock.now(), timeoutMs: this.enrolledMs },
-      this.#noteSilence,
+      this.#recordSilence,
     )
     return null
   }
@@ -169,15 +178,15 @@ export class Epoch {
   /** The first heartbeat arms the epoch, so the guard must be bound by then. No heartbeat is sent once `disarm` was called. */
   sendHeartbeat(wantedMs: number): void {
     // Some DCSs change the version of the leader key with every renewal.
-    const lock = this.#c.lock.ownLockVersion() ?? this.#lock
+    const lock = this.#c.lock.ownLockVersion() ?? this.#lockVersion
     if (lock === null) return
-    this.#lock = lock
+    this.#lockVersion = lock
     const { voters } = this
     const { consents } = leaseQuorums(voters.length)
     const sequence = ++this.#sequence
     const { clock, signal, send, guard } = this.#c
     const timeoutMs = Math.min(wantedMs, this.enrolledMs)
-    this.#namedMs = timeoutMs
+    this.#announcedMs = timeoutMs
     const shorter = timeoutMs < this.enrolledMs && { timeout_ms: timeoutMs }
     const sent = { sentAt: clock.now(), timeoutMs }
     const budget = budgetOf(clock, peerTiming(timeoutMs).leaseMs, signal)
@@ -196,12 +205,14 @@ export class Epoch {
   }
 
   /**
-   * Ends the epoch. To revoke the leader key, a voter needs enough consents and the key's version from the heartbeats. So the epoch is over
-   * when so many voters have released the primary that too few are left to consent, or when the key has a new version. Until then the guard
-   * stays bound, and limits the wait by killing the server. If only the packets to this primary are dropped, its rewrite can still arrive on an
-   * idle connection. The voters must then assume that it takes writes, and wait for `ttl`. A release can do the same, but unanswered heartbeats
-   * usually occupy those connections.
-   * @returns `null`: the agent is exiting
+   * Ends the epoch. To revoke the leader key, a voter needs the consent of enough voters, and the key's version from the heartbeats. So the epoch is
+   * over when so many voters have released the primary that too few are left to consent, or when the key has a new version. Until then the guard
+   * stays bound, and limits the wait by killing the server.
+   *
+   * Disarming can delay a failover: if only the packets to this primary are dropped, its rewrite can still reach the DCS on an idle connection. The
+   * voters must then assume that it takes writes, and wait for `ttl`. A release can have the same effect, but unanswered heartbeats usually occupy
+   * the connections to the voters.
+   * @returns `null` if the agent is exiting
    */
   async disarm(): Promise<EpochEnd | null> {
     const { signal, guard } = this.#c
@@ -236,7 +247,7 @@ export class Epoch {
     // A silence of the voters is normally measured when they acknowledge the next heartbeat. No heartbeat is sent during a disarm, so the silence is
     // measured up to their releases instead. A release never extends the lease.
     if (this.#isReleased && !wasReleased && this.#sequence > 0)
-      this.#noteSilence(this.#heard.heardByEnough.sentAt, clock.now())
+      this.#recordSilence(this.#heard.heardByEnough.sentAt, clock.now())
     if (this.#isReleased) this.#finish('disarmed')
   }
 
@@ -246,12 +257,12 @@ export class Epoch {
     // with the built-in Raft when the voters are silent, because Raft runs on their hosts. So Raft must answer a read before the rewrite is sent.
     // With an external DCS that read is skipped, because little time is left before the guard suspends the server.
     const mayLoseAnswer = !isDcsRestorable && !this.isInherited && this.isUnheard
-    const heard = mayLoseAnswer ? await inStore(this.#c, (budget) => lock.ping(budget)) : null
+    const ping = mayLoseAnswer ? await inStore(this.#c, (budget) => lock.ping(budget)) : null
     if (this.#end !== null) return
     const outcome =
-      heard === null || heard.kind === 'done'
-        ? await inStore(this.#c, (budget) => lock.rewriteLock(this.#lock, budget))
-        : ({ kind: 'unknown', reason: heard.reason } as const)
+      ping === null || ping.kind === 'done'
+        ? await inStore(this.#c, (budget) => lock.rewriteLock(this.#lockVersion, budget))
+        : ({ kind: 'unknown', reason: ping.reason } as const)
     if (this.#end !== null) return
     if (outcome.kind === 'done') this.#finish('disarmed')
     // A refusal means that the leader key is gone or has changed. If the peer lease still holds, the voters cannot have revoked the key, so the

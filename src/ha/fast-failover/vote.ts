@@ -1,9 +1,12 @@
 /**
- * With fast failover a voter, usually a replica, grants the primary a short peer lease. Each heartbeat renews its promise to wait. After that promise
- * it may consent to the revocation of the leader key. A primary that gives the lease up (disarms) asks it for a release instead.
+ * With fast failover the primary may write only while it holds a short peer lease from its voters, usually its replicas. One such lease with fixed
+ * voters is an *epoch*. A voter answers three requests:
+ * - a heartbeat, by which it *promises* not to help revoke the leader key for one timeout;
+ * - once that promise has expired, another voter's request to *consent* to the revocation;
+ * - the primary's request to be *released*, when it gives the lease up (disarms).
  *
- * A primary that disarms and a voter that revokes the leader key can ask the same voter at the same moment. If it granted both, the primary could
- * go on unguarded beside its successor. These pure rules let only the first succeed.
+ * A consent and a release can be requested at the same moment. If the voter granted both, the primary could go on unguarded beside its successor.
+ * These pure rules let only the first succeed.
  *
  * Invariant: in one epoch a voter either consents or releases, never both, and acknowledges no heartbeat after either.
  */
@@ -12,6 +15,7 @@ import { elapsedMs, type Instant, later } from '../../cluster/time.ts'
 
 /** What a voter knows of one peer lease (epoch). It is kept in memory only: after a restart no ticket is valid, so nothing is granted. */
 export interface Vote {
+  /** A random token that this voter chose when it enrolled, and that every request must name. */
   readonly ticket: string
   readonly leader: string
   /** The timeout with which the voter enrolled. A heartbeat may name a shorter one. */
@@ -23,8 +27,9 @@ export interface Vote {
   /** The voter gives no consent before this moment. It never moves back, because the primary may hold a lease from any granted heartbeat. */
   readonly promisedUntil: Instant
   /**
-   * The time to revoke the leader key is counted from here. That is the end of the promise, unless an echo (a query by which the primary's lease
-   * guard renews the lease) has prolonged it: an agent that has stalled may see an echo long after it was sent.
+   * The wait before this voter revokes the leader key counts from here. That is normally `promisedUntil`. But the primary's lease guard can also
+   * renew the lease by an *echo*, a query to this voter's PostgreSQL. The promise then counts from when the agent saw the echo, and this time from
+   * when it may have been sent, which is much earlier if the agent has stalled.
    */
   readonly revocableFrom: Instant
   /** The newest heartbeat; `null`: the primary has not armed this epoch yet. */
@@ -47,8 +52,8 @@ export function newVote(ticket: string, leader: string, timeoutMs: number, now: 
 
 function renewed(vote: Vote, heartbeat: Heartbeat, now: Instant): Vote {
   // The first heartbeat gets the enrolled timeout even if it names a shorter one, because the primary already holds a lease of that length.
-  const namedMs = (vote.heartbeat && heartbeat.timeout_ms) ?? vote.enrolledMs
-  const timeoutMs = Math.max(namedMs, elapsedMs(now, vote.promisedUntil))
+  const requestedMs = (vote.heartbeat && heartbeat.timeout_ms) ?? vote.enrolledMs
+  const timeoutMs = Math.max(requestedMs, elapsedMs(now, vote.promisedUntil))
   const promisedUntil = later(now, timeoutMs)
   return { ...vote, heartbeat, timeoutMs, promisedUntil, revocableFrom: promisedUntil }
 }
@@ -87,6 +92,7 @@ export function judgeRequest(
       return { ...vote, state: 'consented' }
     case 'release':
       return vote.state === 'consented' ? CONSENTED : { ...vote, state: 'released' }
+    // A notice that the leader key has been revoked, which is plausible only if this voter consented or was not needed.
     case 'revoked':
       return vote.state === 'consented' || mayBeOutvoted(vote) ? vote : 'this member has not consented'
   }

@@ -1,7 +1,7 @@
 /**
- * In quorum mode the positions that decided an election can be outdated: a voter may still stream from the old primary, and confirm commits that the
- * winner lacks. So before its promotion the winner polls the voters until enough of them have left that primary, which is their promise.
- * rules/promise-rule.ts judges their answers.
+ * In quorum mode the positions that decided an election can be outdated: a voter (a synchronous standby) may still stream from the old primary, and
+ * confirm commits that the winner lacks. So before its promotion the winner polls the voters until enough of them have stopped streaming from that
+ * primary. Such an answer is a *promise*, and rules/promise-rule.ts judges whether they suffice.
  */
 import { withDistance } from '../../cluster/distance.ts'
 import { isSyncLeader, isSyncMember, votesNeeded } from '../../cluster/keys/sync-state.ts'
@@ -23,14 +23,17 @@ type Scope = PositionSources & Pick<Cycle, 'name' | 'view' | 'settings' | 'journ
 
 /** To follow the winner a voter needs only one cycle and a reload, and the cluster has no primary meanwhile, so the first polls come quickly. */
 const FIRST_POLL_MS = 4
+/** The least time that a voter gets to answer. */
 const FIRST_ANSWER_MS = 200
+/** One cycle polls for at most this long, and the next cycle goes on. */
 const IN_CYCLE_MS = 1000
+/** For this long, a round does not wait for the old primary's answer. */
 const WITHOUT_OLD_PRIMARY_MS = 3000
 
 /** `answers` has the answers of the last round, so that the next step need not ask again. */
 type Promises = PromiseVerdict & { readonly answers?: readonly PeerStatus[] }
 
-/** `overdue`: the voters have not turned to this member in time. */
+/** `overdue`: too few voters have left the old primary in time. `give up`: this member may lack commits. */
 type Outcome =
   | { readonly kind: 'promote'; readonly answers?: readonly PeerStatus[] }
   | { readonly kind: 'wait'; readonly wait: Wait }
@@ -39,9 +42,10 @@ type Outcome =
 /** The last check of a lock holder before its promotion. It waits for voters at most `ttl`, over several cycles. */
 export async function collectPromises(c: Scope): Promise<Outcome> {
   const { memory, view, name, settings, clock } = c
-  // `order`: an operator has named this member, and so accepts the loss of commits.
+  // `order` is a manual failover: a user has named this member, and so accepts the loss of commits.
   const wonBy = memory.lease.taken ? memory.freeLock.win : null
   if (wonBy === 'order' || settings.paused) return { kind: 'promote' }
+  // This member's WAL may be incomplete.
   if (memory.wal.doubt !== null) return { kind: 'give up', because: doubtText(memory.wal.doubt) }
   if (!isQuorumActive(c) || votesNeeded(view.sync, name) === 0) return { kind: 'promote' }
   const since = beginPromiseWait(memory, clock.now())
@@ -99,6 +103,7 @@ async function askVoters(c: Scope, since: Instant): Promise<Promises> {
 
 function votersToAsk({ memory, view, name, settings }: Scope): readonly PeerAddress[] {
   const listed = otherAddresses({ view, settings, name, lockedView: memory.store.lockedView })
+  // Members that took part in the election, and that the DCS no longer lists.
   const unlisted = memory.freeLock.raced.filter((one) => !listed.some((member) => member.name === one.name))
   return [...listed, ...unlisted].filter((member) => isSyncMember(view.sync, member.name))
 }

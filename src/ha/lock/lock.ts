@@ -1,6 +1,7 @@
 /**
- * The answer to a request for the leader lock can come late or be lost, and the view that decided an election can be outdated by then. Neither may
- * leave this member believing that it leads while another does.
+ * Acquires, renews and releases the leader lock. The *lease* is the time for which this member may assume that it holds the lock. The DCS's answer
+ * can come late or be lost, and the view that decided an election can be outdated by then. Neither may leave this member believing that it leads
+ * while another does.
  *
  * Invariant: the lease counts from when its request was sent. A refusal ends it, and an unknown outcome neither ends nor extends it.
  */
@@ -25,7 +26,7 @@ import { type Cycle, did, type Ha, inStore } from '../world.ts'
  * Records the outcome of a request for the lock. The lease counts from when the request was sent, so it ends on this member before it ends in
  * the DCS, and it never lasts longer than the DCS has granted. The outcome `unknown` neither ends nor extends the lease.
  */
-function remember(
+function recordOutcome(
   ha: Pick<Ha, 'memory' | 'clock' | 'journal'>,
   what: keyof Asked,
   outcome: StoreOutcome<Lease>,
@@ -48,6 +49,7 @@ function remember(
   return outcome.kind
 }
 
+/** With fast failover, the leader key is created only once no earlier peer lease binds this member's server. */
 function createKey(
   c: Pick<Cycle, 'memory' | 'clock' | 'signal' | 'fastFailover'>,
   write: (budget: Budget) => Promise<StoreOutcome<Lease>>,
@@ -73,7 +75,7 @@ export async function acquireLock(
   }
   const isSynchronous = syncMode(c.settings) !== 'off' && isSyncMember(sync, c.name) && !pending(c.view.failover)
   const outcome = await createKey(c, (budget) => c.dcs.acquire(budget, basis))
-  const answer = remember(c, 'acquire lock', outcome, isSynchronous ? { asSynchronous: true } : {})
+  const answer = recordOutcome(c, 'acquire lock', outcome, isSynchronous ? { asSynchronous: true } : {})
   if (answer === 'done') {
     noteLockTaken(c.memory)
     restartRetention(c)
@@ -97,7 +99,7 @@ export async function renewLock(
       c.dcs.renew(c.view, budget, isAllowed && mayCreate, status)
     return c.fastFailover?.gateRenewal(budget, renew) ?? renew(true)
   })
-  const answer = remember(c, 'renew lock', outcome)
+  const answer = recordOutcome(c, 'renew lock', outcome)
   if (answer === 'done') await guardLease(c)
   return answer
 }
@@ -115,7 +117,7 @@ export async function renewLockWithStatus(
 export async function takeLock(
   c: Pick<Cycle, 'memory' | 'clock' | 'signal' | 'dcs' | 'journal' | 'fastFailover'>,
 ): Promise<StoreOutcome<Lease>['kind']> {
-  const answer = remember(c, 'take lock', await createKey(c, (budget) => c.dcs.take(budget)))
+  const answer = recordOutcome(c, 'take lock', await createKey(c, (budget) => c.dcs.take(budget)))
   if (answer === 'done') noteLockTaken(c.memory)
   return answer
 }

@@ -36,6 +36,7 @@ export function seenRunning(before: Crashes, seen: Observation): Crashes {
   return { at: [...recent(before, seen.at), ...(hasCrashed ? [seen.at] : [])], last, ranAt: seen.at }
 }
 
+/** Records that the server is down, and counts a crash if it ran before and the stop was not planned. */
 export function seenDown(before: Crashes, now: Instant, isPlanned: boolean): Crashes {
   return { ...before, at: [...recent(before, now), ...(before.last && !isPlanned ? [now] : [])], last: null }
 }
@@ -58,14 +59,15 @@ export function seenStarting(before: Crashes, seen: StartingProcesses, now: Inst
 }
 
 /**
+ * Returns the sign of a crash loop for the stall detection, or an empty list.
  * @param diskFault what keeps PostgreSQL from writing on this host
- * @param open the crash loop that the previous cycle found. Its start time is kept, even when its first crashes have become too old to count.
+ * @param ongoing the crash loop that the previous cycle found. Its start time is kept, even when its first crashes have become too old to count.
  */
 export function crashLoop(
   crashes: Crashes,
   now: Instant,
   diskFault: string | null = null,
-  open?: StallSign,
+  ongoing?: StallSign,
 ): readonly StallSign[] {
   const at = recent(crashes, now)
   const loopedAt = at.at(-LOOP_CRASHES)
@@ -73,7 +75,7 @@ export function crashLoop(
   // A server that stays down on a faulty disk has no further crashes. The crash loop must still count, so that it leads to a failover.
   const staysDown = isLocal && crashes.last === null
   if (loopedAt === undefined || (isOver(at, now) && !staysDown)) return []
-  const since = open?.isLocal === isLocal ? open.since : loopedAt
+  const since = ongoing?.isLocal === isLocal ? ongoing.since : loopedAt
   const detail = `PostgreSQL has crashed at least ${at.length} times in the last 5 minutes${isLocal ? `, and ${diskFault}` : ''}`
   return [{ cause: 'crash_loop', since, confirmed: true, detail, isLocal }]
 }

@@ -17,7 +17,7 @@ export interface Sample extends ProbeReadings {
   readonly answer: ObservationOutcome | null
   /** The leader's WAL position, as the leader has published it. */
   readonly leaderLsn: Lsn
-  /** For how long the agent itself could not run during the open test write. That time is not the disk's. */
+  /** For how long the agent itself got no CPU during the pending test write. That time does not count against the disk. */
   readonly starvedMs?: number
 }
 
@@ -27,7 +27,7 @@ export interface Standstill {
   readonly since: Instant
 }
 
-/** What a primary hears from its standbys. */
+/** The replies of a primary's standbys. If they stop while WAL is outstanding, this primary may be cut off from the network. */
 export interface Replies {
   /** For each standby, a string that changes with every reply from it. */
   readonly marks: readonly string[]
@@ -45,12 +45,15 @@ export interface Replies {
   readonly hasServed: boolean
 }
 
-/** What the server has done since a test connection began to wait. */
+/** What the server has done since the agent's test connection began to wait for an answer. */
 export interface ConnectionWait {
   readonly since: Instant
   readonly sampledAt: Instant
   readonly clients: Replies['clients']
-  /** The latest evidence that a failover would not help, and when a cycle saw it. */
+  /**
+   * The latest evidence that a failover would not help, and when a cycle saw it. `late answer`: a test connection was answered, only slowly.
+   * `commits`: clients still commit. `shared`: the possible successors are slow too.
+   */
   readonly excuse: { readonly kind: 'late answer' | 'commits' | 'shared'; readonly since: Instant } | null
 }
 
@@ -88,7 +91,7 @@ const TOO_MANY_CONNECTIONS = '53300'
 const WAL_PAGE_BYTES = 8192
 const WAL_PAGE_HEADER_BYTES = 40
 /** Wait events of a startup process that has no complete record to replay, or is told to wait. */
-const REPLAY_RESTS = /^Recovery(ApplyDelay|Pause|WalAll|WalStream|RetrieveRetryInterval)$/i
+const IDLE_REPLAY_WAITS = /^Recovery(ApplyDelay|Pause|WalAll|WalStream|RetrieveRetryInterval)$/i
 /**
  * Autovacuum also ends a transaction now and then. If this many cycles have each found a commit, there must be clients whose sessions are too
  * short to be seen.
@@ -103,6 +106,9 @@ export function lastedMs(signal: { readonly since: Instant } | null, now: Instan
   return signal ? elapsedMs(signal.since, now) : 0
 }
 
+/**
+ * Updates the signals with one sample. `track` keeps a standstill while work waits at the same position, and restarts it when the position moves.
+ */
 export function nextSignals(before: Signals, sample: Sample): Signals {
   const { at, answer } = sample
   const since = answer?.kind === 'unreachable' && answer.silent ? sample.askedAt : at
@@ -126,17 +132,17 @@ export function nextSignals(before: Signals, sample: Sample): Signals {
   }
   const seen = answer.observation
   const slotsFull = track(before.slotsFull, seen.activity !== undefined && seen.activity.freeConnections <= 0)
-  const isDiskInDoubt = sample.disk.openSince !== null
+  const isDiskTestOpen = sample.disk.openSince !== null
   if (seen.inRecovery) {
     const { receivedLsn, replayedLsn } = seen
-    const rests = seen.replayPaused || REPLAY_RESTS.test(seen.activity?.startupWait ?? '')
+    const isReplayIdle = seen.replayPaused || IDLE_REPLAY_WAITS.test(seen.activity?.startupWait ?? '')
     return {
       ...NO_SIGNALS,
       slotsFull,
       loginLock,
       connectionWait,
-      io: track(before.io, isDiskInDoubt || sample.leaderLsn > replayedLsn, `${receivedLsn} ${replayedLsn}`),
-      replay: track(before.replay, receivedLsn > replayedLsn && !rests, replayedLsn),
+      io: track(before.io, isDiskTestOpen || sample.leaderLsn > replayedLsn, `${receivedLsn} ${replayedLsn}`),
+      replay: track(before.replay, receivedLsn > replayedLsn && !isReplayIdle, replayedLsn),
     }
   }
   return {
@@ -144,10 +150,10 @@ export function nextSignals(before: Signals, sample: Sample): Signals {
     slotsFull,
     loginLock,
     connectionWait,
-    io: track(before.io, isDiskInDoubt || needsDisk(seen), seen.primaryLsn),
+    io: track(before.io, isDiskTestOpen || needsDisk(seen), seen.primaryLsn),
     flush: track(before.flush, seen.commitsWaitFor === 'disk', seen.primaryLsn),
     syncStandby: track(before.syncStandby, seen.commitsWaitFor === 'standby', confirmedPosition(seen)),
-    replies: repliesBeside(loginLock, nextReplies(before.replies, seen, at), at),
+    replies: resetDuringLoginLock(loginLock, nextReplies(before.replies, seen, at), at),
   }
 }
 
@@ -195,7 +201,7 @@ function nextConnectionWait(before: ConnectionWait | null, sample: Sample): Conn
   const last = before?.since === since ? before : { sampledAt: since, clients: null, excuse: null }
   const seen = seenIn(sample)
   const clients = seen && !seen.inRecovery ? clientsOf(seen) : last.clients
-  // Autovacuum moves only the transaction ID, and a client that reads moves only the mark.
+  // Autovacuum changes only the transaction ID, and a client that reads changes only the sessions' fingerprint.
   const hasCommitted =
     clients && last.clients && clients.nextXid !== last.clients.nextXid && clients.mark !== last.clients.mark
   // Sessions also commit under a postmaster that hangs, so commits count only while it is seen to wait for connections (`isHeld` is false).
@@ -205,7 +211,7 @@ function nextConnectionWait(before: ConnectionWait | null, sample: Sample): Conn
 }
 
 /** While logins wait for a lock, no standby and no other member can connect. That says nothing about the network. */
-function repliesBeside(loginLock: Standstill | null, replies: Replies, at: Instant): Replies {
+function resetDuringLoginLock(loginLock: Standstill | null, replies: Replies, at: Instant): Replies {
   return loginLock ? { ...replies, since: at, peers: null } : replies
 }
 

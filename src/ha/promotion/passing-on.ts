@@ -1,9 +1,9 @@
 /**
- * A winner that cannot be promoted passes the lock on. Its server goes on running if it can, because the successor may need its vote and its copy of
- * the WAL.
+ * If the winner of an election cannot be promoted, the cluster has no primary while it keeps the lock. So after a time limit it releases the lock for
+ * another member. Its server goes on running if it can, because the successor may need its vote and its copy of the WAL.
  *
- * Invariant: the lock is released only for a member that has all of this member's WAL, and whose own promotion has not just failed. So no commit
- * is lost, and if all members have the same obstacle, the last one keeps the lock and goes on trying.
+ * Invariant: the lock is released only for a member that has all of this member's WAL, and whose own promotion has not just failed. So no commit is
+ * lost, and if all members have the same obstacle, the last one keeps the lock and goes on trying.
  */
 
 import { isSyncLeader } from '../../cluster/keys/sync-state.ts'
@@ -35,8 +35,8 @@ export async function waitOrPassOn(
 ): Promise<CycleResult | null> {
   const wait = boundedWait(name, since, { settings: c.settings, now: c.clock.now() }, because)
   // The `pre_promote` script may be slow on every member. So each member cancels it only once, or it would never finish anywhere.
-  const hasHadTurn = name === 'script' && c.memory.freeLock.promotionFailedAt !== null
-  if (wait || hasHadTurn || !(await mayPassOn(c))) {
+  const hasFailedBefore = name === 'script' && c.memory.freeLock.promotionFailedAt !== null
+  if (wait || hasFailedBefore || !(await mayPassOn(c))) {
     noteWait(c, wait ?? endlessWait('successor', because))
     return null
   }
@@ -47,7 +47,8 @@ export async function waitOrPassOn(
 
 async function release(c: Cycle): Promise<void> {
   if (c.memory.promotion.prePromote === 'running') await endLongAction(c)
-  // The fence runs from the moment at which PostgreSQL may get the request, and a request that hangs may still arrive.
+  // A plain standby only releases the lock. But once the fence (watchdog or lease guard) is armed, PostgreSQL may have got the promotion request, or
+  // a request that hangs may still arrive. The server must then be stopped first.
   if (!c.fence.isRunning && !c.actions.running && !(await isPrimaryOrPromoting(c))) return stepAside(c, 'promotion')
   noteGivenBack(c.memory, 'promotion', c.clock.now())
   await stepDown(c, 'disk hangs')
@@ -62,10 +63,11 @@ export async function watchPromotionRequest(c: Cycle): Promise<CycleResult | nul
     : waitOrPassOn(c, 'obstacle', since, 'the request to promote PostgreSQL has not been written yet')
 }
 
+/** Whether another member has all of this member's WAL, could win the election, and has not just failed its own promotion. */
 export async function mayPassOn(c: Cycle): Promise<boolean> {
   const position = await ownPosition(c)
   const { lsn, proof } = c.memory.position
-  // The last position that a restarted server showed may lie before the end of its WAL.
+  // The last position that a restarted server showed may lie before the end of its WAL, which `proof` has measured on disk.
   const requiredLsn = position?.lsn ?? (lsn === null ? null : maxLsn(lsn, proof?.end))
   // In a pause no other member would take the lock.
   if (requiredLsn === null || c.settings.paused) return false

@@ -1,10 +1,10 @@
 /*
- * A dropped slot cannot be brought back, and a member drops the slots that the DCS gives no reason to keep. But a DCS gives no warning when it was
- * restored or emptied, or is still applying its log. So a read that lacks keys of an earlier one is doubted.
+ * A member drops the replication slots that the DCS gives no reason to keep, and a dropped slot cannot be brought back. But a DCS gives no warning
+ * when it was restored or emptied, or is still applying its log. So a read that lacks keys of an earlier one begins a period of distrust, the
+ * `ReadDoubt`.
  *
- * Invariant: a member drops no usable slot until `ttl` after a read that has lost something. By then the other members have written their
- * keys again, and the leader has published the slots that it retains. After that the DCS is trusted again. Otherwise the WAL kept for a lost
- * member would fill the disk.
+ * Invariant: a member drops no usable slot until `ttl` after such a read. By then the other members have written their keys again, and the leader has
+ * published the slots that it retains. The distrust must end, because the WAL kept for a lost member would fill the disk.
  */
 import type { Version } from '../../cluster/keys/stored.ts'
 import { type ClusterView, isLocked, memberNamed } from '../../cluster/keys/view.ts'
@@ -17,14 +17,14 @@ export const NO_READ_DOUBT: ReadDoubt = { until: LONG_AGO, retainSlots: [] }
 /** Whether `read` lacks a key of the earlier view that a healthy DCS keeps, or has an older version of it. */
 export function hasLostKeys(read: ClusterView, earlier: ClusterView, self: string): boolean {
   return (
-    wentBack(read.status.version, earlier.status.version) ||
-    wentBack(read.config?.version ?? null, earlier.config?.version ?? null) ||
+    isLostOrOlder(read.status.version, earlier.status.version) ||
+    isLostOrOlder(read.config?.version ?? null, earlier.config?.version ?? null) ||
     (memberNamed(earlier, self) !== null && memberNamed(read, self) === null)
   )
 }
 
 /** On Kubernetes the version of `config` is a hash, which has no order. */
-function wentBack(now: Version | null, earlier: Version | null): boolean {
+function isLostOrOlder(now: Version | null, earlier: Version | null): boolean {
   if (earlier === null || now === null) return earlier !== null
   return /^\d+$/.test(now + earlier) && isOlder(now, earlier)
 }
@@ -39,12 +39,13 @@ export function doubtFrom(before: LastRead, now: Instant, ttlMs: number): ReadDo
  * Whether the DCS is still distrusted after it lost keys. Only a later successful read ends that, not time alone, because slots are also
  * managed while the DCS does not answer. The distrust lasts for at least `ttl`.
  */
-function isDoubted({ doubt, trust }: LastRead): boolean {
+function isDistrusted({ doubt, trust }: LastRead): boolean {
   return trust.readAt < doubt.until
 }
 
+/** The slots that the leader retained before the DCS lost keys. The list is empty once the DCS is trusted again. */
 export function retainedBeforeDoubt(store: LastRead): readonly string[] {
-  return isDoubted(store) ? store.doubt.retainSlots : []
+  return isDistrusted(store) ? store.doubt.retainSlots : []
 }
 
 /**
@@ -52,5 +53,5 @@ export function retainedBeforeDoubt(store: LastRead): readonly string[] {
  * either.
  */
 export function keepsEverySlot(store: LastRead, view: ClusterView): boolean {
-  return isDoubted(store) || !isLocked(view)
+  return isDistrusted(store) || !isLocked(view)
 }

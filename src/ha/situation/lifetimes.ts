@@ -1,7 +1,7 @@
 /**
- * The agent remembers some things only for as long as a situation lasts. This file's table clears them, so that the code which leaves a
- * situation need not. A wait that outlived its situation would count as elapsed the next time, and a permission would count for a lock that
- * it was not given for.
+ * The agent remembers some things only for as long as a situation lasts. A wait that outlived its situation would count as elapsed the next time, and
+ * a permission would count for a lock that it was not given for. So in each cycle, every row of this table whose `lastsWhile` is false runs its
+ * `ends`, and the code that leaves a situation need not clear anything. situation.ts explains the facts.
  */
 import { isLocked } from '../../cluster/keys/view.ts'
 import { endCatchUp } from '../admission/catch-up.ts'
@@ -22,25 +22,28 @@ import { type Facts, leads, type Situation } from './situation.ts'
 
 type Scope = Pick<Cycle, 'view' | 'memory' | 'problems' | 'postgres' | 'clock' | 'settings'>
 
-interface Now extends Facts {
+interface CycleFacts extends Facts {
   readonly situation: Situation
   readonly hasLeader: boolean
 }
 
 interface Lifetime {
-  readonly lastsWhile: (now: Now) => boolean
+  readonly lastsWhile: (now: CycleFacts) => boolean
   readonly ends: readonly ((c: Scope) => void)[]
 }
 
 /** Whether this member still has the lock that it won in its last election. A silent DCS does not count as losing it. */
-const isSameTerm = ({ lock }: Now): boolean => lock === 'renewed' || lock === 'idle' || lock === 'unknown'
+const isSameTerm = ({ lock }: CycleFacts): boolean => lock === 'renewed' || lock === 'idle' || lock === 'unknown'
 
 const LIFETIMES: readonly Lifetime[] = [
   // What was noted during an election is still kept in the cycle that wins the lock. The winner may have to release the lock at once, and the
   // election's waits must then continue instead of beginning anew.
   { lastsWhile: (now) => !now.hasLeader || now.lock === 'won', ends: [endVacancy] },
+  // The promotion attempt, and the time for which the lock was held without a primary, belong to one term.
   { lastsWhile: isSameTerm, ends: [endAttempt, endIdleness] },
+  // The winner waits for its standbys to catch up only until it is promoted.
   { lastsWhile: (now) => isSameTerm(now) && ['elected', 'cut off'].includes(now.situation), ends: [endCatchUp] },
+  // The record that this member was promoted during a pause holds only for that term and that pause.
   { lastsWhile: (now) => now.lock === 'unknown' || (isSameTerm(now) && now.isPaused), ends: [endPromotionInPause] },
   // The members' consent stands in for the DCS only until the DCS confirms the lock again.
   { lastsWhile: (now) => !leads(now), ends: [endOutage] },
@@ -52,8 +55,11 @@ const LIFETIMES: readonly Lifetime[] = [
   // A primary writes WAL that no check for divergence has seen, so earlier results are dropped. They are kept for a crashed primary, which can
   // still have that role while its repair runs.
   { lastsWhile: (now) => now.role !== 'primary' || (now.server === 'busy' && !leads(now)), ends: [endComparison] },
+  // A primary's first checkpoint on its timeline no longer counts once the server is a standby.
   { lastsWhile: (now) => !['following', 'elected', 'standby leader'].includes(now.situation), ends: [endCheckpoint] },
+  // A silent DCS ends the present round of questions to the partner site, which may be promoted unnoticed during the outage.
   { lastsWhile: (now) => now.lock !== 'unknown', ends: [endRound, endOrdinaryFailover, noteOutage] },
+  // A standby cluster need not watch whether its partner was promoted.
   { lastsWhile: (now) => !now.isStandbyCluster, ends: [endInquiry, endWatch] },
   // A member of a rejoining site reports that it waits, so that the other members go on without it. The report must last while its disk hangs
   // or the DCS is silent.

@@ -1,9 +1,9 @@
 /**
- * In each cycle a member is in exactly one situation. It follows from the facts below and from nothing else, so an agent that has just
- * started acts like one that has run for a year.
+ * In each cycle a member is in exactly one situation, for which duties.ts says what the agent does. It follows from the facts below and from nothing
+ * else, so an agent that has just started acts like one that has run for a year.
  *
- * Invariant: outside a pause, a server that takes writes, or is about to, is left running only while the DCS confirms this member's
- * lock. Every other such server is `deposed` or a `primary cut off`. Without this rule two primaries could accept commits (split-brain).
+ * Invariant: outside a pause, a server that takes writes, or is about to, is left running only while the DCS confirms this member's lock. Every other
+ * such server is `deposed` or a `primary cut off`. Without this rule two primaries could accept commits (split-brain).
  */
 
 /** What the agent finds on its host. It needs no SQL for this, because a server that hangs must not delay the renewal of the lock. */
@@ -20,7 +20,7 @@ export const SERVER_CONDITIONS = [
   'failed to start',
   /** The data directory is empty, unreadable or another cluster's. */
   'unusable',
-  /** The partner site was promoted, or may have been, while this site was away. */
+  /** The partner site (this cluster's standby cluster) was promoted, or may have been, while this site was away. No primary may run here. */
   'closed',
   /** This site rejoins its partner as a standby cluster, and this member has not given up its old data yet. */
   'rejoining',
@@ -34,6 +34,7 @@ export const SERVER_CONDITIONS = [
 ] as const
 
 export interface ProcessFacts {
+  /** Killed processes have not exited. */
   readonly isStuck: boolean
   readonly isBusy: boolean
   /** `beaten`: another member has the data or the lock, so this member's new cluster must end even in the middle of a step. */
@@ -97,7 +98,7 @@ function mayWrite({ server, role }: Facts): boolean {
   return server === 'opening' || role !== 'standby'
 }
 
-/** The first rule that applies names the situation. */
+/** The first rule that applies names the situation. docs/development/situations.md describes each. */
 const RULES = [
   ['primary cut off', (f) => f.lock === 'unknown' && mayWrite(f) && !f.isPaused],
   ['cut off', (f) => f.lock === 'unknown'],

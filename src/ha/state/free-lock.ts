@@ -4,7 +4,10 @@ import type { PeerAddress } from '../../ports/peers.ts'
 import type { Upstream } from '../../ports/upstream.ts'
 import type { SignOfPrimary } from '../leadership/facts/facts.ts'
 
-/** What this member has noted while no member had the lock, and why it last gave the lock back itself. Written only by leadership/facts/free-lock.ts. */
+/**
+ * The state of an election (a *race* for the free leader lock) that this member keeps between cycles. Most fields are the start times of waits, which
+ * must be bounded so that the cluster gets a primary. Written only by leadership/facts/free-lock.ts.
+ */
 export interface FreeLock {
   /** When this member first saw that the lock was free. */
   readonly since: Instant | null
@@ -12,7 +15,7 @@ export interface FreeLock {
   readonly returnedAt: Instant
   /** When this member first left the lock to a better member, or to the candidate of a request. */
   readonly gaveWayAt: Instant | null
-  /** The version of the request that was in force in the last election. */
+  /** The version of the `failover` key (a switchover or manual failover) that was in force in the last election. */
   readonly request: Version | null
   /** Since when another member has been about to start its server; `null`: none is. */
   readonly startSeenAt: Instant | null
@@ -23,7 +26,7 @@ export interface FreeLock {
    * this time, but possibly after `since`.
    */
   readonly outdatedSeenAt: Instant | null
-  /** How this member last ran for the lock; `null`: it has not. */
+  /** By which rules this member last tried to take the lock; `null`: it has not tried. */
   readonly win: Win | null
   /**
    * The other members that took part in the election that this member last won. They are remembered because those whose member keys have expired are

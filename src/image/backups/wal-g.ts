@@ -1,3 +1,7 @@
+/*
+ * Configures WAL-G from the container's variables, which have the names and meanings of the Spilo image. The request's `prefix` selects the archive:
+ * the cluster's own (empty), the one to clone (`CLONE_`), or the one that a standby cluster reads (`STANDBY_`).
+ */
 import type { Variables } from '../variables.ts'
 import { type Archive, type ArchiveRequest, readBucket, readFolder, readRegion } from './place.ts'
 
@@ -23,15 +27,15 @@ const MAJOR = '{major}'
  */
 export function walGArchive(variables: Variables, request: ArchiveRequest): Archive | null {
   const { prefix, facts, places, major } = request
-  const place = readPlace(variables, request)
-  if (place === null) return null
+  const repository = readRepository(variables, request)
+  if (repository === null) return null
   // These switches are read only so that they are not reported as unused. The image has no WAL-E, and uses WAL-G whatever they say.
   for (const name of ['USE_WALG', 'USE_WALG_BACKUP', 'USE_WALG_RESTORE']) variables.text(prefix + name)
   const concurrency = String(Math.min(facts.processors, 10))
-  const url = place.url.replaceAll(MAJOR, major)
+  const url = repository.url.replaceAll(MAJOR, major)
   // The wrapper script packaging/image/wal-g reads these two variables to choose the archive that belongs to the major version of the data.
   const byVersion = {
-    MATRIARCH_WALG_PLACE: `${place.name}=${place.url}`,
+    MATRIARCH_WALG_PLACE: `${repository.name}=${repository.url}`,
     MATRIARCH_WALG_VERSION_FILE: `${places.data}/PG_VERSION`,
   }
   const settings: Settings = {
@@ -39,10 +43,10 @@ export function walGArchive(variables: Variables, request: ArchiveRequest): Arch
     WALG_UPLOAD_CONCURRENCY: concurrency,
     // Otherwise a new cluster that is given an old cluster's repository would overwrite the old cluster's WAL.
     WALG_PREVENT_WAL_OVERWRITE: 'true',
-    ...place.defaults,
+    ...repository.defaults,
     ...variables.beginningWith(prefix, (name) => PASSED.test(name) && !NOT_PASSED.test(name)),
-    [place.name]: url,
-    ...(prefix === '' && url !== place.url ? byVersion : {}),
+    [repository.name]: url,
+    ...(prefix === '' && url !== repository.url ? byVersion : {}),
   }
   const folder = `${places.run}/etc/wal-e.d/${FOLDERS[prefix]}`
   return {
@@ -59,18 +63,19 @@ export function walGArchive(variables: Variables, request: ArchiveRequest): Arch
   }
 }
 
-interface Place {
+interface Repository {
   /** The name of the WAL-G setting whose value is `url`. */
   readonly name: string
   readonly url: string
   readonly defaults: Settings
 }
 
-function readPlace(variables: Variables, request: ArchiveRequest): Place | null {
+function readRepository(variables: Variables, request: ArchiveRequest): Repository | null {
   const { prefix } = request
   const bucket = readBucket(variables, request)
   if (bucket) {
     const { kind, name, path, isDerived } = bucket
+    // `isDerived` means that the variables name only the bucket, so the path follows Spilo's layout.
     const url = `${kind}://${name}${path}${isDerived ? `/wal/${MAJOR}` : ''}`
     return { name: PREFIXES[kind], url, defaults: kind === 's3' ? s3Defaults(variables, prefix, name) : {} }
   }
@@ -81,10 +86,16 @@ function readPlace(variables: Variables, request: ArchiveRequest): Place | null 
 }
 
 function s3Defaults(variables: Variables, prefix: string, bucket: string): Settings {
-  const older = variables.matching(`${prefix}WALE_S3_ENDPOINT`, /^https?(\+\w+)?:\/\/\S+$/, 'https+path://HOST:PORT')
-  const endpoint = variables.text(`${prefix}AWS_ENDPOINT`) ?? older?.replace(/\+\w+:/, ':')
-  const isPlain = ['WALG', 'WALE'].map((tool) => variables.flag(`${prefix}${tool}_DISABLE_S3_SSE`)).includes(true)
-  if (endpoint) return { AWS_ENDPOINT: endpoint, AWS_S3_FORCE_PATH_STYLE: String(!/\+(?!path:)\w+:/.test(older ?? '')) }
+  const walEEndpoint = variables.matching(
+    `${prefix}WALE_S3_ENDPOINT`,
+    /^https?(\+\w+)?:\/\/\S+$/,
+    'https+path://HOST:PORT',
+  )
+  const endpoint = variables.text(`${prefix}AWS_ENDPOINT`) ?? walEEndpoint?.replace(/\+\w+:/, ':')
+  const isUnencrypted = ['WALG', 'WALE'].map((tool) => variables.flag(`${prefix}${tool}_DISABLE_S3_SSE`)).includes(true)
+  // Buckets are addressed by path, unless WAL-E's endpoint names another style, as in `https+virtualhost://`.
+  if (endpoint)
+    return { AWS_ENDPOINT: endpoint, AWS_S3_FORCE_PATH_STYLE: String(!/\+(?!path:)\w+:/.test(walEEndpoint ?? '')) }
   const region = readRegion(variables, prefix, bucket)
-  return { ...(region ? { AWS_REGION: region } : {}), ...(isPlain ? {} : { WALG_S3_SSE: 'AES256' }) }
+  return { ...(region ? { AWS_REGION: region } : {}), ...(isUnencrypted ? {} : { WALG_S3_SSE: 'AES256' }) }
 }

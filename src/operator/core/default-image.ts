@@ -14,12 +14,12 @@ export const DEFAULT_IMAGE = 'operator.matriarch/default-image'
 
 /** A cluster that is slow, paused or blocked for its own reasons keeps the others waiting for at most this long. */
 const TURN_MS = 600_000
-/** The interval at which a waiting cluster asks for its turn to update. It grows with the number of waiting clusters. */
+/** The interval at which a waiting cluster asks for its turn: `each` for every waiting cluster, between `least` and `most`. */
 const ASK_MS = { least: 5000, each: 1000, most: 300_000 } as const
 
 /** The operator keeps the turns in memory. After its restart, one cluster goes first again. */
 export class ImageTurns {
-  readonly #most: number
+  readonly #maxConcurrent: number
   /** Maps a cluster's UID to the beginning of its turn. */
   readonly #turns = new Map<string, number>()
   /** Maps a cluster's UID to the time when it was last refused a turn. */
@@ -28,13 +28,13 @@ export class ImageTurns {
 
   /** @param most how many clusters may have a turn at once after the first success */
   constructor(most: number) {
-    this.#most = most
+    this.#maxConcurrent = most
   }
 
   /** @returns 0 if the cluster has a turn, or else the milliseconds until it should ask again */
   take(uid: string, nowMs: number): number {
     const taken = [...this.#turns.values()].filter((at) => nowMs - at < TURN_MS).length
-    if (!this.#turns.has(uid) && taken < (this.#hasOneSucceeded ? this.#most : 1)) this.#turns.set(uid, nowMs)
+    if (!this.#turns.has(uid) && taken < (this.#hasOneSucceeded ? this.#maxConcurrent : 1)) this.#turns.set(uid, nowMs)
     for (const [one, at] of this.#waiting) if (one === uid || nowMs - at > TURN_MS) this.#waiting.delete(one)
     if (this.#turns.has(uid)) return 0
     this.#waiting.set(uid, nowMs)
@@ -44,9 +44,9 @@ export class ImageTurns {
   /** Ends a cluster's turn when it is `Running`. A turn does not expire while the cluster's new pods fail, so a bad image spreads no further. */
   note(uid: string, status: JsonObject, nowMs: number): void {
     if (!this.#turns.has(uid)) return
-    const word = textAt(status, 'PostgresClusterStatus')
-    if (word === 'UpdateFailed' && lacksMembers(status)) this.#turns.set(uid, nowMs)
-    if (word !== 'Running') return
+    const clusterStatus = textAt(status, 'PostgresClusterStatus')
+    if (clusterStatus === 'UpdateFailed' && lacksMembers(status)) this.#turns.set(uid, nowMs)
+    if (clusterStatus !== 'Running') return
     this.#turns.delete(uid)
     this.#hasOneSucceeded = true
   }
@@ -70,20 +70,21 @@ export interface ImageChoice {
   readonly delay?: { readonly text: string; readonly againMs: number }
 }
 
+/** Chooses between the new `docker_image` and the one that the cluster has now. */
 export function chooseImage(facts: ImageFacts, turns: Pick<ImageTurns, 'take'>): ImageChoice {
   const { manifest, settings, nowMs } = facts
   const wanted = settings.docker_image
   if (!settings.enable_staged_image_update) return { image: wanted }
   const image = presentImage(facts)
   if (image === '' || image === wanted || wanted === '' || isUrgent(facts)) return { image: wanted }
-  const later = (when: string, againMs: number): ImageChoice => ({
+  const keepUntil = (when: string, againMs: number): ImageChoice => ({
     image,
     delay: { text: `the image ${wanted} follows ${when}`, againMs },
   })
   const closedMs = msUntilWindow(manifest.spec.windows, nowMs)
-  if (closedMs > 0) return later('in the next maintenance window', closedMs)
+  if (closedMs > 0) return keepUntil('in the next maintenance window', closedMs)
   const againMs = turns.take(manifest.uid, nowMs)
-  return againMs > 0 ? later('after other clusters', againMs) : { image: wanted }
+  return againMs > 0 ? keepUntil('after other clusters', againMs) : { image: wanted }
 }
 
 /**
@@ -92,8 +93,8 @@ export function chooseImage(facts: ImageFacts, turns: Pick<ImageTurns, 'take'>):
  */
 function presentImage({ manifest, set }: ImageFacts): string {
   const template = mapAt(set, 'spec', 'template')
-  const ofMembers = manifest.spec.image === null && isOwnTemplate(template)
-  const own = ofMembers ? textAt(listAt(template, 'spec', 'containers')[0], 'image') : ''
+  const membersUseDefault = manifest.spec.image === null && isOwnTemplate(template)
+  const own = membersUseDefault ? textAt(listAt(template, 'spec', 'containers')[0], 'image') : ''
   return textAt(set, 'metadata', 'annotations', DEFAULT_IMAGE) || own
 }
 
@@ -102,10 +103,15 @@ function presentImage({ manifest, set }: ImageFacts): string {
  * again is such a repair. So the image does not wait in a stopped cluster, or after a failed update that has cost a member.
  */
 function isUrgent({ manifest: { spec }, settings, status }: ImageFacts): boolean {
-  const word = textAt(status, 'PostgresClusterStatus')
+  const clusterStatus = textAt(status, 'PostgresClusterStatus')
   if (spec.instances === 0 || (spec.image !== null && spec.pooler === null)) return true
   // With this setting, a pod that is deleted by hand has to get the new image.
   if (settings.enable_lazy_spilo_upgrade) return true
-  if (word === 'Creating' || word === 'CreateFailed' || textAt(status, 'majorVersion') !== spec.version) return true
-  return word === 'UpdateFailed' && (lacksMembers(status) || spec.image !== null)
+  if (
+    clusterStatus === 'Creating' ||
+    clusterStatus === 'CreateFailed' ||
+    textAt(status, 'majorVersion') !== spec.version
+  )
+    return true
+  return clusterStatus === 'UpdateFailed' && (lacksMembers(status) || spec.image !== null)
 }

@@ -9,7 +9,9 @@ export interface SlowQuery {
   readonly since: string
   /** The timeout counts as a failure now. */
   readonly isOverdue: boolean
-  /** It is set if the SQL may be part of a change, which is then not finished. */
+  /**
+   * It is set if the SQL may be part of a change, which is then not finished. It is `null` if the cluster was `Running` with this manifest already.
+   */
   readonly wait: Wait | null
 }
 
@@ -18,9 +20,9 @@ const PATIENCE_MS = 60_000
 const TIMEOUT = /(timeout expired|Query read timeout)$/
 
 /**
- * @param failure what went wrong with the users and databases
+ * @param failure the errors of the SQL that reconciles users and databases, joined by semicolons
  * @param previous the current status
- * @returns `null` unless only timeouts went wrong
+ * @returns `null` unless every error is a timeout
  */
 export function judgeSlowQuery(
   failure: string | null,

@@ -1,4 +1,7 @@
-/** Keeps the Secrets of a Database's users, in its namespace. A Secret without this Database's labels is neither used nor written. */
+/**
+ * A Database is a custom resource that requests a database and its users in a cluster. This file reconciles the Secrets of those users, in the
+ * Database's namespace. A Secret without this Database's labels is neither used nor written.
+ */
 import type { JsonObject } from '../../cluster/text/json.ts'
 import { type ApiOutcome, type Reference, troubleOf } from '../api.ts'
 import { DATABASE_LABEL, DATABASE_SECRETS } from '../core/database-objects/kind.ts'
@@ -39,6 +42,7 @@ function checkOwn(scope: Scope, request: DatabaseRequest, secret: JsonObject): v
   throw new Error(`the Secret ${name} exists already, and is not this Database's: remove it, or choose another name`)
 }
 
+/** A refusal by the API server is a lasting error. A conflict or a missing answer is temporary (`NotYet`). */
 function errorOf(reference: Reference, outcome: Exclude<ApiOutcome, { kind: 'done' }>): Error {
   const isLasting = outcome.kind === 'refused' && outcome.status !== CONFLICT
   return new (isLasting ? Error : NotYet)(troubleOf(reference, outcome))
@@ -71,6 +75,7 @@ export async function keepSecret(
   const password = found ? secretData(found)['password'] : newPassword()
   if (!password) throw new Error(`the Secret ${reference.name} has no password: set one, or delete the Secret`)
   const login = { username: user, password }
+  // The manifest's own users and databases are left out, so that they do not affect the connection entries of this Secret.
   const cluster = {
     ...manifest,
     spec: { ...manifest.spec, userSecrets: new Map(), databases: new Map(), prepared: [] },

@@ -16,12 +16,13 @@ export class Vitals {
   readonly #clusters = new Map<string, ClusterSummary>()
   readonly #listFailures = new Map<string, number>()
   readonly #work = { reconciles: 0, reconcileMs: 0, reconcileErrors: 0 }
-  #claim: { readonly at: Instant; readonly trouble: string | null }
+  /** The last attempt to take or renew the Lease, the Kubernetes object that elects the one working operator. */
+  #lastLeaseAttempt: { readonly at: Instant; readonly trouble: string | null }
   #holdsLease = false
 
   constructor(clock: Pick<Clock, 'now'>) {
     this.#clock = clock
-    this.#claim = { at: clock.now(), trouble: 'the operator has not read its Lease yet' }
+    this.#lastLeaseAttempt = { at: clock.now(), trouble: 'the operator has not read its Lease yet' }
   }
 
   /**
@@ -29,7 +30,7 @@ export class Vitals {
    * @param trouble why it failed, or `null` if the API server has answered, even if another operator holds the Lease
    */
   noteClaim(trouble: string | null): void {
-    this.#claim = { at: this.#clock.now(), trouble }
+    this.#lastLeaseAttempt = { at: this.#clock.now(), trouble }
   }
 
   /**
@@ -45,6 +46,7 @@ export class Vitals {
     }
   }
 
+  /** Keeps a cluster's status for the metrics. `isLost` means that the cluster is deleted, or belongs to another operator. */
   noteCluster(object: JsonObject, isLost: boolean): void {
     const [namespace, name] = [textAt(object, 'metadata', 'namespace'), textAt(object, 'metadata', 'name')]
     const key = `${namespace}/${name}`
@@ -77,13 +79,13 @@ export class Vitals {
 
   /** The liveness probe `/healthz` answers 503 only for what a restart cures, so not for an outage of the API server. */
   whyNotAlive(): string | null {
-    const silentMs = elapsedMs(this.#claim.at, this.#clock.now())
+    const silentMs = elapsedMs(this.#lastLeaseAttempt.at, this.#clock.now())
     return silentMs > STUCK_MS ? `the operator has not asked for its Lease for ${Math.round(silentMs / 1000)} s` : null
   }
 
   /** A standby operator is ready too. Otherwise a Deployment with two replicas would never be available. */
   whyNotReady(): string | null {
-    return this.whyNotAlive() ?? this.#claim.trouble
+    return this.whyNotAlive() ?? this.#lastLeaseAttempt.trouble
   }
 
   metricsText(): string {

@@ -4,8 +4,8 @@ import type { Observation } from '../observation.ts'
 import type { ReconcileScope } from './reconcile-scope.ts'
 
 /**
- * Keeps `removed_members` up to date. Call this before the step, so that the agents know of a removal before the pod ends. A failure is only logged,
- * because the scaling works without that setting.
+ * Tells the agents through `removed_members` which members a scale-down removes, so that they keep no slot or alarm for them. Call this before the
+ * scaling step, so that the agents know of a removal before the pod ends. A failure is only logged, because the scaling works without that setting.
  * @returns false if it has to be tried again
  */
 export async function announceRemovals(
@@ -16,7 +16,7 @@ export async function announceRemovals(
   if (!agent) return true
   if (!configuration) return false
   const { namespace, name: cluster, spec } = manifest
-  // Otherwise the two writers of this key would undo each other's changes without end.
+  // A value in the manifest is left alone, or the two writers of this key would undo each other's changes without end.
   if ('removed_members' in spec.patroni.dynamic) return true
   const known = [...pods.map(({ name }) => name), ...(listed ?? []).map(({ member }) => member)]
   const patch = removalPatch({ cluster, wanted: spec.instances, replicas, step, known, configuration })

@@ -1,6 +1,6 @@
 /*
- * Keeps each user's Secret. Invariants: renaming a Secret never changes the password, and a Secret that is not this user's is neither read for
- * a password nor written.
+ * Reconciles the Secret that holds each database user's password. Invariants: renaming a Secret never changes the password, and a Secret that is not
+ * this user's is neither read for a password nor written.
  */
 import type { JsonObject } from '../../cluster/text/json.ts'
 import { type Reference, troubleOf } from '../api.ts'
@@ -32,9 +32,9 @@ export interface UserSecrets {
 }
 
 /**
- * Each user who can log in has a Secret. A Secret that already exists under the default name is used, so that a cluster can be created with known
- * passwords. A deleted Secret of a system user is restored, and its password is never invented for existing data: a restore may
- * bring the Secret at any later time.
+ * Finds or creates a Secret for each user who can log in. A Secret that already exists under the default name is used, so that a cluster can be
+ * created with known passwords. A deleted Secret of a system user (superuser or replication) is recreated with the password in `applied`, the last
+ * that the operator has set. If that is unknown and the cluster has data, no password is generated, because a restore may still bring the Secret.
  */
 export async function keepUserSecrets(
   scope: Scope,
@@ -42,7 +42,7 @@ export async function keepUserSecrets(
   report: Pick<Report, 'note'>,
 ): Promise<Outcome<UserSecrets>> {
   const { manifest, settings } = scope
-  const earlier = new Map([
+  const appliedPasswords = new Map([
     [manifest.spec.pooler?.user, applied?.pooler],
     [EXPORTER_USER, applied?.exporter],
     [settings.super_username, applied?.superuser],
@@ -57,14 +57,14 @@ export async function keepUserSecrets(
   for (const user of new Set([...system, ...users])) {
     const namespace = system.includes(user) ? manifest.namespace : secretNamespaceOf(manifest, user, settings)
     const usual = secretReference({ namespace }, secretOf(manifest, user, settings))
-    let invented: string | undefined
+    let generated: string | undefined
     const make = (): SecretData | string => {
-      const password = earlier.get(user)
+      const password = appliedPasswords.get(user)
       if (password) return { username: user, password }
       if (hasData && system.includes(user))
         return `Secret ${usual.name} is missing, and the cluster has data: recreate it with the password that ${user} has`
-      invented = newPassword()
-      return { username: user, password: invented }
+      generated = newPassword()
+      return { username: user, password: generated }
     }
     const found = await findOrCreate(scope, { user, usual, make, mayHaveMoved: !system.includes(user) })
     if (typeof found === 'string') return failed(found)
@@ -80,21 +80,22 @@ export async function keepUserSecrets(
     const trouble =
       namespace === manifest.namespace && isOwn(scope, secret) ? await inherit(scope, reference, secret) : null
     if (trouble !== null) return failed(trouble)
-    if (hasData && password === invented) await report.note(newPasswordEvent(user, reference.name), scope.budget)
-    const unwritten = await updateUserSecret(scope, user, { reference, secret })
-    failures.push(...[found.failure, unwritten].filter((one) => typeof one === 'string'))
+    if (hasData && password === generated) await report.note(newPasswordEvent(user, reference.name), scope.budget)
+    const updateFailure = await updateUserSecret(scope, user, { reference, secret })
+    failures.push(...[found.failure, updateFailure].filter((one) => typeof one === 'string'))
     passwords.set(loginOf(scope, user, username), password)
     references.set(user, reference)
   }
   return done({ passwords, references, failures })
 }
 
+/** The role to log in as: the dated role of a password rotation if the Secret names one, or else the user itself. */
 function loginOf({ settings }: Pick<Scope, 'settings'>, user: string, username = ''): string {
   const isSystem = [settings.super_username, settings.replication_username].includes(user)
   return isLoginOf(user, username) && !isSystem ? username : user
 }
 
-interface Found {
+interface FoundSecret {
   readonly reference: Reference
   readonly secret: JsonObject
   readonly failure?: string | null
@@ -107,7 +108,7 @@ interface Found {
 export async function updateUserSecret(
   scope: Omit<Scope, 'recent'>,
   user: string,
-  { reference, secret }: Found,
+  { reference, secret }: FoundSecret,
   changes: SecretData = {},
 ): Promise<string | null> {
   const data = { ...secretData(secret), ...changes }
@@ -139,7 +140,7 @@ const userOf = (secret: JsonObject): string => textAt(secret, 'metadata', 'annot
 /** Names the Database that this Secret belongs to, if any. Its users' Secrets have names of the same form as the manifest's. */
 const databaseOf = (secret: JsonObject): string => textAt(secret, 'metadata', 'labels', DATABASE_LABEL)
 
-interface Wanted {
+interface WantedSecret {
   readonly user: string
   /** This is the default name, from `secret_name_template`. */
   readonly usual: Reference
@@ -154,16 +155,16 @@ interface Wanted {
  * status reports the collision.
  * @returns the Secret, or a text that says what went wrong
  */
-async function findOrCreate(scope: Scope, wanted: Wanted): Promise<Found | string> {
+async function findOrCreate(scope: Scope, wanted: WantedSecret): Promise<FoundSecret | string> {
   const { api, manifest, budget } = scope
   const { user, usual } = wanted
   const reference = { ...usual, name: manifest.spec.userSecrets.get(user)?.name ?? usual.name }
-  const isNamed = reference.name !== usual.name
+  const hasCustomName = reference.name !== usual.name
   const found = await api.get(reference, budget)
   if ('reason' in found) return troubleOf(reference, found)
-  if (found.kind === 'done' && (!isNamed || isNamedFor(scope, user, reference, found.object)))
+  if (found.kind === 'done' && (!hasCustomName || belongsToUser(scope, user, reference, found.object)))
     return { reference, secret: found.object }
-  const before = isNamed || wanted.mayHaveMoved ? await findEarlier(scope, wanted) : null
+  const before = hasCustomName || wanted.mayHaveMoved ? await findEarlier(scope, wanted) : null
   if (typeof before === 'string') return before
   if (found.kind === 'absent') return create(scope, wanted, reference, before)
   const kept = before ?? (await create(scope, wanted, usual, null))
@@ -172,7 +173,8 @@ async function findOrCreate(scope: Scope, wanted: Wanted): Promise<Found | strin
   return { ...kept, failure }
 }
 
-function isNamedFor(owner: Owner, user: string, reference: Reference, secret: JsonObject): boolean {
+/** Whether the operator has created this Secret for this user, under a name from `spec.userSecrets`. */
+function belongsToUser(owner: Owner, user: string, reference: Reference, secret: JsonObject): boolean {
   return userOf(secret) === user && hasLabels(owner, reference, secret)
 }
 
@@ -180,7 +182,7 @@ function isNamedFor(owner: Owner, user: string, reference: Reference, secret: Js
  * Finds the user's Secret under another name than the wanted one.
  * @returns the Secret, `null` if there is none, or a text that says why that is not known
  */
-async function findEarlier(scope: Scope, { user, usual }: Wanted): Promise<Found | null | string> {
+async function findEarlier(scope: Scope, { user, usual }: WantedSecret): Promise<FoundSecret | null | string> {
   const { api, budget } = scope
   const listed = await api.listOrFailure(
     { apiVersion: 'v1', kind: 'Secret' },
@@ -201,10 +203,10 @@ async function findEarlier(scope: Scope, { user, usual }: Wanted): Promise<Found
 /** @param before the earlier Secret, whose entries move into the new one; it is deleted only if it has the cluster's labels */
 async function create(
   scope: Scope,
-  wanted: Wanted,
+  wanted: WantedSecret,
   reference: Reference,
-  before: Found | null,
-): Promise<Found | string> {
+  before: FoundSecret | null,
+): Promise<FoundSecret | string> {
   const { api, manifest, budget } = scope
   const { user, usual } = wanted
   const { apiVersion, kind, namespace, name } = reference
@@ -212,13 +214,13 @@ async function create(
   if (typeof data === 'string') return data
   const bare = { ...withoutConnection(data), username: loginOf(scope, user, data['username']) }
   const connection = connectionChange(manifest, user, bare, {}, data['database'])
-  const isNamed = name !== usual.name
-  const annotations = { ...connection?.annotations, ...(isNamed ? { [USER_ANNOTATION]: user } : {}) }
+  const hasCustomName = name !== usual.name
+  const annotations = { ...connection?.annotations, ...(hasCustomName ? { [USER_ANNOTATION]: user } : {}) }
   const metadata = { name, namespace, labels: labelsAt(scope, reference), annotations }
   const made = await api.create({ apiVersion, kind, metadata, stringData: { ...bare, ...connection?.data } }, budget)
   if (made.kind === 'absent') return `Secret ${name}: the namespace ${namespace} does not exist`
   if (made.kind !== 'done') return troubleOf(reference, made)
-  if (isNamed && !isNamedFor(scope, user, reference, made.object))
+  if (hasCustomName && !belongsToUser(scope, user, reference, made.object))
     return `Secret ${name} has just been created by another`
   const isOurs = before && hasLabels(scope, before.reference, before.secret)
   const deleted = isOurs ? await api.delete(before.reference, budget) : null

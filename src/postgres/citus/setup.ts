@@ -32,7 +32,7 @@ export async function setUpCitus({ clock, config, connector, log, sql }: Parts, 
     log.error(`Citus could not be set up in database ${database}: ${failureText(outcome)}`)
     return false
   }
-  const within = async (dbname: string, statements: readonly Statement[]): Promise<boolean> => {
+  const runInDatabase = async (dbname: string, statements: readonly Statement[]): Promise<boolean> => {
     const connection = connector.connection({ ...sql.superuserKeywords, dbname, options: OPTIONS })
     try {
       for (const statement of statements) if (!(await run(connection, statement))) return false
@@ -42,10 +42,10 @@ export async function setUpCitus({ clock, config, connector, log, sql }: Parts, 
     }
   }
   if (database !== postgresql.database) {
-    const created = await within(postgresql.database, [[`CREATE DATABASE ${quoteIdentifier(database)}`]])
+    const created = await runInDatabase(postgresql.database, [[`CREATE DATABASE ${quoteIdentifier(database)}`]])
     if (!created) return false
   }
-  return within(database, statements(config(), sql))
+  return runInDatabase(database, statements(config(), sql))
 }
 
 function statements(config: Config, sql: SqlSessions): readonly Statement[] {

@@ -1,3 +1,7 @@
+/*
+ * The agent's PostgreSQL client is not libpq, but has to read connection keywords as libpq does. This file turns them into an ordered list of
+ * attempts: each host, with or without TLS. Each such choice of encryption is a *way*.
+ */
 import type { ConnectionOptions } from 'node:tls'
 import { invalidKeyword, requiresTls, sslMode, unenforceableKeyword } from '../../cluster/connections/libpq-security.ts'
 import { authenticationPolicy } from '../../pg-client/authentication.ts'

@@ -60,7 +60,7 @@ export interface OwnSessions {
 }
 
 /** What the connections of one connector share. Servers are named `host:port`. */
-interface Shared {
+interface ConnectorState {
   readonly refusesTls: Set<string>
   readonly versions: Map<string, ServerVersion>
   readonly own: OwnSessions | undefined
@@ -72,7 +72,7 @@ interface Shared {
  * keyword `inherits` lists the ones to leave at the server's value.
  */
 export function sqlConnector(clock: Clock, own?: OwnSessions): SqlConnector {
-  const shared: Shared = { refusesTls: new Set(), versions: new Map(), own }
+  const shared: ConnectorState = { refusesTls: new Set(), versions: new Map(), own }
   return {
     connection: (keywords, guard) =>
       new PgConnection(typeof keywords === 'function' ? keywords : () => keywords, clock, shared, guard),
@@ -88,15 +88,16 @@ interface Session {
 class PgConnection implements SqlConnection {
   readonly #keywords: () => ConnectionKeywords
   readonly #clock: Clock
-  readonly #shared: Shared
+  readonly #shared: ConnectorState
+  /** May forbid a new login, and then returns the reason. */
   readonly #guard: LoginGuard | undefined
   readonly #lostListeners: (() => void)[] = []
   /** Statements run one after the other: each waits for the one before it. */
-  #last: Promise<unknown> = Promise.resolve()
+  #lastStatement: Promise<unknown> = Promise.resolve()
   #session: Session | null = null
   serverVersion: ServerVersion = UNKNOWN_VERSION
 
-  constructor(keywords: () => ConnectionKeywords, clock: Clock, shared: Shared, guard?: LoginGuard) {
+  constructor(keywords: () => ConnectionKeywords, clock: Clock, shared: ConnectorState, guard?: LoginGuard) {
     this.#keywords = keywords
     this.#clock = clock
     this.#shared = shared
@@ -120,12 +121,12 @@ class PgConnection implements SqlConnection {
   }
 
   open(budget: Budget): Promise<SqlOutcome | null> {
-    return this.#inTurn(budget, () => this.#connected(budget))
+    return this.#serialized(budget, () => this.#ensureConnected(budget))
   }
 
   query(sql: string, parameters: readonly unknown[], budget: Budget, name?: string): Promise<SqlOutcome> {
-    return this.#inTurn(budget, async () => {
-      const failure = await this.#connected(budget)
+    return this.#serialized(budget, async () => {
+      const failure = await this.#ensureConnected(budget)
       const session = this.#session
       if (failure || !session) return failure ?? { kind: 'unreachable', reason: 'the connection was closed' }
       return this.#run(session, budget, () =>
@@ -136,6 +137,7 @@ class PgConnection implements SqlConnection {
     })
   }
 
+  /** Acts as a standby that confirms all WAL at once, without storing it. Returns why the stream has ended. */
   async confirmWal(from: Lsn, signal: AbortSignal): Promise<string> {
     const session = this.#session
     if (!session) return 'the connection was closed'
@@ -147,10 +149,11 @@ class PgConnection implements SqlConnection {
     return outcome.kind === 'rows' ? 'the server has ended the stream' : failureText(outcome)
   }
 
-  async #inTurn<T>(budget: Budget, work: () => Promise<T | Unreachable>): Promise<T | Unreachable> {
-    const before = this.#last
+  /** Runs `work` after the earlier statements, unless the budget ends first. */
+  async #serialized<T>(budget: Budget, work: () => Promise<T | Unreachable>): Promise<T | Unreachable> {
+    const before = this.#lastStatement
     let finish = (): void => {}
-    this.#last = new Promise<void>((resolve) => (finish = resolve))
+    this.#lastStatement = new Promise<void>((resolve) => (finish = resolve))
     try {
       const inTime = await within(this.#clock, budget, (signal) =>
         Promise.race([before.then(() => true), aborted(signal)]),
@@ -163,7 +166,8 @@ class PgConnection implements SqlConnection {
     }
   }
 
-  async #connected(budget: Budget): Promise<Unreachable | null> {
+  /** Connects unless a session is open. Returns the failure, or `null`. */
+  async #ensureConnected(budget: Budget): Promise<Unreachable | null> {
     if (this.#session) return null
     const reason = this.#guard?.() ?? null
     if (reason !== null) return { kind: 'unreachable', reason }
@@ -248,7 +252,7 @@ class PgConnection implements SqlConnection {
   #run(session: Session, budget: Budget, send: () => Promise<pg.QueryResult<SqlRow>>): Promise<SqlOutcome> {
     return within(this.#clock, budget, async (signal) => {
       try {
-        const answer = await cutAtAbort(session.socket, signal, send)
+        const answer = await closeOnAbort(session.socket, signal, send)
         const results: readonly pg.QueryResult<SqlRow>[] = Array.isArray(answer) ? answer : [answer]
         return { kind: 'rows', rows: results.at(-1)?.rows ?? [] }
       } catch (error) {
@@ -296,7 +300,12 @@ async function executePrepared(
 }
 
 /** Only closing the socket ends the wait for a server that hangs. It also keeps a late answer from being taken for the next query's. */
-async function cutAtAbort<T>(socket: Socket, signal: AbortSignal, work: () => Promise<T>, reason?: Error): Promise<T> {
+async function closeOnAbort<T>(
+  socket: Socket,
+  signal: AbortSignal,
+  work: () => Promise<T>,
+  reason?: Error,
+): Promise<T> {
   const cut = (): void => void socket.destroy(reason)
   if (signal.aborted) cut()
   signal.addEventListener('abort', cut, { once: true })
@@ -391,7 +400,7 @@ async function connectOnce(
       const rest = target && !replication ? newerSettings(target.major, majorNumber(version)) : ''
       if (rest) await client.query(rest)
     }
-    await cutAtAbort(socket, signal, logIn, new Error('no connection in time'))
+    await closeOnAbort(socket, signal, logIn, new Error('no connection in time'))
     return { kind: 'connected', session: { client, socket, prepared: new Set() }, version }
   } catch (error) {
     socket.destroy()
@@ -416,7 +425,7 @@ async function sessionRefusal(
   if (wanted === undefined || wanted === 'any' || wanted === '' || wanted === 'prefer-standby') return null
   try {
     // SHOW also works on a replication connection.
-    const { rows } = await cutAtAbort(session.socket, signal, () =>
+    const { rows } = await closeOnAbort(session.socket, signal, () =>
       session.client.query<{ transaction_read_only: string }>('SHOW transaction_read_only'),
     )
     const readOnly = rows[0]?.transaction_read_only === 'on'

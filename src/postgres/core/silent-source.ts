@@ -1,6 +1,7 @@
 /*
- * When the agent ends a pg_rewind or pg_basebackup whose source is silent. The source counts as silent while the program neither reads nor
- * writes, and the source server does not respond. Neither suffices alone: a checkpoint can take long, and an overloaded server can go on sending.
+ * pg_rewind and pg_basebackup can wait for ever for a source server that is gone. This rule says when the agent kills them. The source counts as
+ * silent while the program neither reads nor writes, and the source server does not respond. Neither suffices alone: a checkpoint can take long, and
+ * an overloaded server can go on sending.
  *
  * Invariant: the state of the DCS alone never ends either program, because the source server may still run after its agent's key has expired. A new
  * leader in the DCS only shortens the wait for a silent source.

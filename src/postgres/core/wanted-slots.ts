@@ -73,7 +73,7 @@ export function awaitsPromotion({ view, name, role, settings }: SlotSituation): 
 }
 
 /** Whether the member should stream from this server rather than from another one. */
-function isExpectedHere(member: Member, situation: SlotSituation): boolean {
+function shouldStreamFromHere(member: Member, situation: SlotSituation): boolean {
   const { view, name, role } = situation
   const from = replicatefrom(member.data.tags)
   if (!actsAsLeader(role) && !awaitsPromotion(situation)) return from === name && member.name !== lockOwner(view)
@@ -90,7 +90,7 @@ function memberSlots(situation: SlotSituation, errors: string[]): WantedSlot[] {
   const others = view.members.filter((member) => member.name !== name && streams(member))
   const candidates = keepsAllSlots(situation)
     ? others.filter((member) => !isNofailover(tags) || replicatefrom(member.data.tags) === name)
-    : others.filter((member) => isExpectedHere(member, situation))
+    : others.filter((member) => shouldStreamFromHere(member, situation))
   const bySlot = new Map<string, Member[]>()
   for (const member of candidates) {
     const slot = slotName(member.name)
@@ -104,7 +104,7 @@ function memberSlots(situation: SlotSituation, errors: string[]): WantedSlot[] {
     return {
       kind: 'physical',
       name: slot,
-      expectedActive: members.some((member) => isExpectedHere(member, situation)),
+      expectedActive: members.some((member) => shouldStreamFromHere(member, situation)),
       lsn: advanceTarget(slot, members, situation),
     }
   })
@@ -125,6 +125,7 @@ function advanceTarget(slot: string, members: readonly Member[], { view }: SlotS
   return maxLsn(published, ...own) || null
 }
 
+/** Keeps the slots that the leader retains for members whose keys have expired. A member that can never lead needs none of them. */
 function addSlotsOfAbsentMembers(slots: Map<string, WantedSlot>, { view, name, tags }: SlotSituation): void {
   if (isNofailover(tags)) return
   for (const retained of view.status.retainSlots) {
@@ -160,6 +161,7 @@ export function permanentSlots(configured: JsonObject, errors: string[]): Perman
   })
 }
 
+/** Adds the configured slots. Logical ones are left out in a standby cluster, and on a member that does not get its WAL by streaming. */
 function addPermanent(slots: Map<string, WantedSlot>, situation: SlotSituation, errors: string[]): void {
   const { view, settings, name, tags } = situation
   if (isNofailover(tags)) return
@@ -228,14 +230,16 @@ export function needsFeedback(situation: SlotSituation): boolean {
   const { view, settings, name, tags } = situation
   if (settings.standbyCluster || !settings.useSlots) return false
   if (!permanentSlots(settings.permanentSlots, []).some((slot) => slot.kind === 'logical')) return false
-  const keeps = (who: string, whose: Tags): boolean =>
+  const keepsLogicalCopies = (who: string, whose: Tags): boolean =>
     !isNofailover(whose) && hasStreamingChain({ ...situation, name: who, tags: whose })
-  if (keeps(name, tags)) return true
+  if (keepsLogicalCopies(name, tags)) return true
   return view.members.some(
-    ({ name: who, data }) => who !== name && replicatesThrough(who, data.tags, name, view) && keeps(who, data.tags),
+    ({ name: who, data }) =>
+      who !== name && replicatesThrough(who, data.tags, name, view) && keepsLogicalCopies(who, data.tags),
   )
 }
 
+/** Whether the `replicatefrom` chain of the member `who` passes the member `through`. */
 function replicatesThrough(who: string, tags: Tags, through: string, view: ClusterView): boolean {
   const seen = new Set([who])
   let from = replicatefrom(tags)

@@ -12,13 +12,13 @@ import { errorText, isInside, syncDirectory } from '../files.ts'
 
 const PATH_MAX = 4096
 
-function notePath(dataDir: string): string {
+function recordPath(dataDir: string): string {
   return join(dirname(dataDir), `.${basename(dataDir)}.waldir`)
 }
 
 /** Where `pg_wal` of the removed data led; `null`: there is no record. */
 export function notedTarget(dataDir: string): Promise<string | null> {
-  return readOwn(notePath(dataDir), PATH_MAX).catch(() => null)
+  return readOwn(recordPath(dataDir), PATH_MAX).catch(() => null)
 }
 
 async function linkTarget(dataDir: string): Promise<string | null> {
@@ -30,7 +30,7 @@ async function linkTarget(dataDir: string): Promise<string | null> {
 export async function noteWalLink(dataDir: string, log: Log): Promise<void> {
   const target = await linkTarget(dataDir)
   if (target === null || isInside(target, dataDir)) return
-  await putFile(notePath(dataDir), target, 0o600)
+  await putFile(recordPath(dataDir), target, 0o600)
     .then(() => syncDirectory(dirname(dataDir)))
     .catch((error: unknown) =>
       log.warning(
@@ -45,5 +45,5 @@ export async function settleWalLink(dataDir: string, log: Log): Promise<void> {
   if (target === null) return
   if ((await linkTarget(dataDir)) === null)
     log.warning(`pg_wal was a link to ${target}, but the new copy has its WAL in the data directory`)
-  await rm(notePath(dataDir), { force: true })
+  await rm(recordPath(dataDir), { force: true })
 }

@@ -1,3 +1,7 @@
+/*
+ * When the agent saves a former primary's diverged WAL, it reports which tables those commits have changed. WAL names only relation files
+ * (`tablespace/database/filenode`), so this file looks up the table names.
+ */
 import type { DivergedTable } from '../../cluster/wal/diverged-wal.ts'
 import { withBudget } from '../../ports/clock.ts'
 import type { Upstream } from '../../ports/upstream.ts'
@@ -28,9 +32,9 @@ export async function namedTables(
   { relations, created }: Pick<CommitTally, 'relations' | 'created'>,
   signal: AbortSignal,
 ): Promise<readonly DivergedTable[]> {
-  const older = [...relations.keys()].filter((file) => !created.has(file))
+  const existedAtFork = [...relations.keys()].filter((file) => !created.has(file))
   const names = await withBudget(context.clock, LOOKUP_LIMIT_MS, signal, (budget) =>
-    lookUp(context, leader, older, budget.signal),
+    lookUp(context, leader, existedAtFork, budget.signal),
   )
   const tables = new Map<string, number>()
   for (const [file, commits] of relations) {

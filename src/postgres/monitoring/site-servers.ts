@@ -17,7 +17,7 @@ const NAME_MAX = 63
 const REASON_MAX = 200
 /** With the keepalives, the other server ends a session that a cut link has left behind. */
 const OPTIONS = '-c statement_timeout=2000 -c tcp_keepalives_idle=30 -c tcp_keepalives_interval=10'
-const QUESTION = `SELECT pg_catalog.pg_is_in_recovery() AS in_recovery, system_identifier::text,
+const SERVER_STATE_SQL = `SELECT pg_catalog.pg_is_in_recovery() AS in_recovery, system_identifier::text,
   pg_catalog.current_setting('cluster_name') AS cluster, pg_catalog.current_setting('server_version_num') AS version,
   CASE WHEN pg_catalog.pg_is_in_recovery()
     THEN GREATEST(pg_catalog.pg_last_wal_receive_lsn(), pg_catalog.pg_last_wal_replay_lsn())
@@ -59,7 +59,7 @@ export class OtherSiteServers implements SiteServers {
     const kept = this.#connections.get(address) ?? { connection: this.#connect(server), refusal: null }
     this.#connections.set(address, kept)
     if (kept.refusal && clock.now() < kept.refusal.until) return kept.refusal.answer
-    const outcome = await kept.connection.query(QUESTION, [], budgetOf(clock, ANSWER_LIMIT_MS, signal))
+    const outcome = await kept.connection.query(SERVER_STATE_SQL, [], budgetOf(clock, ANSWER_LIMIT_MS, signal))
     const answer = readSiteAnswer(address, outcome)
     const isRefused = outcome.kind === 'error' || isLoginRefused(outcome)
     kept.refusal = isRefused ? { answer, until: later(clock.now(), AFTER_REFUSAL_MS) } : null

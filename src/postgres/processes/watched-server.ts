@@ -34,7 +34,7 @@ export interface Postmaster extends ProcessIdentity {
 }
 
 /** If no event would announce the end of the postmaster, the agent polls at this interval. */
-const LOOK_MS = 1000
+const POLL_MS = 1000
 /** The poll is rare if an event will announce the end, because every look costs the agent a wake-up. */
 const BACKSTOP_MS = 10_000
 /** How long the agent waits for orphaned backends that it has killed. A killed process ends at once unless it waits for its disk. */
@@ -47,7 +47,8 @@ const RECHECK_PAUSES_MS = [0, 5, 15, 30, 50, 100, 200, 400] as const
 /** The postmasters that this process has launched, through any adapter. `judgePostmaster` takes every other child of the agent for a tool. */
 const launchedHere = new Set<string>()
 
-interface Known {
+/** The postmaster that is being watched. `child` is `null` if the agent has found it running. */
+interface Tracked {
   readonly postmaster: Postmaster
   readonly child: ChildProcess | null
   readonly watched: WatchedProcess
@@ -65,13 +66,16 @@ export class WatchedServer extends ServerStatus implements LocalServer {
   readonly #context: Pick<Context, 'config' | 'commands' | 'clock' | 'log'>
   readonly #watching = new AbortController()
   readonly #endListeners = new Set<() => void>()
+  /** Processes that got SIGKILL and have not ended yet. */
   readonly killed: KilledProcesses
   /** When the agent last made the server read its configuration. */
   reloadedAt: Instant | null = null
+  /** The data directory's path without symbolic links. */
   #resolved: { readonly dataDir: string; readonly real: string } | null = null
-  #known: Known | null = null
-  #readyFile: { readonly of: Known; readonly file: PostmasterFile } | null = null
-  #warnedOf: number | null = null
+  #tracked: Tracked | null = null
+  /** The content of postmaster.pid, cached once it says `ready`. */
+  #readyFile: { readonly of: Tracked; readonly file: PostmasterFile } | null = null
+  #warnedPid: number | null = null
   #isRechecking = false
   /** Called once for each postmaster that was seen alive and has ended, for whatever reason. */
   readonly #onGone: () => void
@@ -108,10 +112,10 @@ export class WatchedServer extends ServerStatus implements LocalServer {
 
   /** Checks the process now, which takes some microseconds. */
   current(): Postmaster | null {
-    const known = this.#known
+    const known = this.#tracked
     if (known && !hasExited(known.child) && known.watched.isAlive()) return known.postmaster
     if (known) this.#forget()
-    const found = this.killed.remain ? null : this.#find()
+    const found = this.killed.remain ? null : this.#findByPidFile()
     if (found) this.#track(found, null)
     return found
   }
@@ -136,7 +140,7 @@ export class WatchedServer extends ServerStatus implements LocalServer {
     launchedHere.add(identityText(postmaster))
     child.once('exit', () => {
       launchedHere.delete(identityText(postmaster))
-      if (this.#known?.child === child) this.#forget()
+      if (this.#tracked?.child === child) this.#forget()
     })
     return postmaster
   }
@@ -150,15 +154,15 @@ export class WatchedServer extends ServerStatus implements LocalServer {
 
   /** Call this on any hint that the postmaster has ended. It checks now, and several more times within a second. */
   suspect(): void {
-    if (this.#isRechecking || this.#known === null) return
+    if (this.#isRechecking || this.#tracked === null) return
     this.#isRechecking = true
-    void this.#lookAgain()
+    void this.#recheck()
   }
 
   /** @returns whether the postmaster ended before the signal aborted */
   async waitForEnd(postmaster: Postmaster, signal: AbortSignal): Promise<boolean> {
     const { clock } = this.#context
-    const child = this.#known?.postmaster === postmaster ? this.#known.child : null
+    const child = this.#tracked?.postmaster === postmaster ? this.#tracked.child : null
     // The exit of a child is an event, but a postmaster that was found running has to be polled.
     const exitEvent = child ? new Promise((resolve) => child.once('exit', resolve)) : null
     const startedAt = clock.now()
@@ -178,12 +182,14 @@ export class WatchedServer extends ServerStatus implements LocalServer {
   ignoringForeignPid(): Readonly<Record<string, string>> {
     const file = this.#readFile()
     const pid = file && Math.abs(file.pid)
-    return pid !== null && processStat(pid) !== null && this.#find() === null ? { PG_GRANDPARENT_PID: String(pid) } : {}
+    return pid !== null && processStat(pid) !== null && this.#findByPidFile() === null
+      ? { PG_GRANDPARENT_PID: String(pid) }
+      : {}
   }
 
   /** What the running postmaster has written about itself. */
   file(): PostmasterFile | null {
-    const known = this.#known
+    const known = this.#tracked
     // The cached file is used, because the read is synchronous and on a hung disk would stop the whole agent.
     if (this.state === 'running' && this.#readyFile?.of === known) return this.#readyFile.file
     const file = this.#readFile()
@@ -213,7 +219,7 @@ export class WatchedServer extends ServerStatus implements LocalServer {
     const all = [postmaster, ...children(postmaster.pid)]
     killTree(postmaster)
     if (!(await this.#awaitKilled(all, KILL_LIMIT_MS))) return false
-    if (this.#known?.postmaster === postmaster) this.#forget()
+    if (this.#tracked?.postmaster === postmaster) this.#forget()
     return true
   }
 
@@ -239,9 +245,9 @@ export class WatchedServer extends ServerStatus implements LocalServer {
    */
   async watch(connected: () => boolean): Promise<void> {
     while (!this.watchSignal.aborted) {
-      const exitEvent = this.#known === null || this.#known.child !== null || connected()
-      await this.#context.clock.sleep(exitEvent ? BACKSTOP_MS : LOOK_MS, this.watchSignal)
-      if (this.#known) this.current()
+      const exitEvent = this.#tracked === null || this.#tracked.child !== null || connected()
+      await this.#context.clock.sleep(exitEvent ? BACKSTOP_MS : POLL_MS, this.watchSignal)
+      if (this.#tracked) this.current()
     }
   }
 
@@ -251,15 +257,15 @@ export class WatchedServer extends ServerStatus implements LocalServer {
   }
 
   #track(postmaster: Postmaster, child: ChildProcess | null): void {
-    this.#known?.watched.close()
+    this.#tracked?.watched.close()
     // The path is resolved now, while the disk answers, because a stop needs it when the disk may hang.
     this.#resolved = { dataDir: this.#context.config().postgresql.dataDir, real: this.#realDataDir() }
-    this.#known = { postmaster, child, watched: new WatchedProcess(postmaster) }
+    this.#tracked = { postmaster, child, watched: new WatchedProcess(postmaster) }
   }
 
   #forget(): void {
-    this.#known?.watched.close()
-    this.#known = null
+    this.#tracked?.watched.close()
+    this.#tracked = null
     queueMicrotask(() => this.#ended())
   }
 
@@ -278,7 +284,7 @@ export class WatchedServer extends ServerStatus implements LocalServer {
   }
 
   /** The process that postmaster.pid names, if it is a postmaster of this data directory. */
-  #find(): Postmaster | null {
+  #findByPidFile(): Postmaster | null {
     const { commands, log } = this.#context
     const file = this.#readFile()
     const stat = file && processStat(Math.abs(file.pid))
@@ -287,6 +293,7 @@ export class WatchedServer extends ServerStatus implements LocalServer {
       file,
       {
         ...stat,
+        // A postmaster that this agent has launched is presented as a child of init, so that it is not taken for a tool.
         parent: launchedHere.has(identityText(stat)) ? 1 : stat.parent,
         startedAt: startedAt(stat),
         executable: executableOf(stat.pid),
@@ -299,8 +306,8 @@ export class WatchedServer extends ServerStatus implements LocalServer {
         dataDir: this.#realDataDir(),
       },
     )
-    if (verdict === 'unsure' && this.#warnedOf !== stat.pid) {
-      this.#warnedOf = stat.pid
+    if (verdict === 'unsure' && this.#warnedPid !== stat.pid) {
+      this.#warnedPid = stat.pid
       log.warning(`Process ${stat.pid} is taken for our postmaster although its working directory cannot be read`)
     }
     return verdict === 'foreign' ? null : { pid: stat.pid, startTicks: stat.startTicks, singleUser: file.pid < 0 }
@@ -315,11 +322,11 @@ export class WatchedServer extends ServerStatus implements LocalServer {
     }
   }
 
-  async #lookAgain(): Promise<void> {
+  async #recheck(): Promise<void> {
     const never = new AbortController().signal
     for (const waitMs of RECHECK_PAUSES_MS) {
       await this.#context.clock.sleep(waitMs, never)
-      if (this.#known === null || this.current() === null) break
+      if (this.#tracked === null || this.current() === null) break
     }
     this.#isRechecking = false
   }

@@ -29,10 +29,10 @@ type RewindContext = Pick<Context, 'agent' | 'commands' | 'config' | 'log' | 'pa
   readonly files: ConfigurationFiles
 }
 
-const FETCHES_WAL = '--restore-target-wal'
+const RESTORE_WAL_OPTION = '--restore-target-wal'
 /** The temporary name of a segment that is being restored. PostgreSQL uses the same name, and deletes such a file if it is left over. */
-const ARRIVING = 'RECOVERYXLOG'
-const LOOK_MS = 500
+const TEMPORARY_NAME = 'RECOVERYXLOG'
+const POLL_MS = 500
 /** How libpq of any version reports a connection that was refused or lost. Such a failure only postpones the rewind. */
 const NO_CONNECTION =
   /(?:FATAL: |connection to server |could not (?:connect to|translate host|make a writable|(?:receive|send) data)|server closed the connection|no connection to|fe_sendauth|SSL (?:SYSCALL|error|connection))/
@@ -52,10 +52,10 @@ export async function runPgRewind(
   const configured = await configuredValue('restore_command', config, context.commands, signal)
   const restoreCommand = configured ? unwrapped(configured) : null
   const options = serverOptions(config, version, restoreCommand)
-  const own = toolArguments('pg_rewind', config.postgresql.rewindOptions)
-  for (const problem of own.problems) log.error(problem)
+  const userOptions = toolArguments('pg_rewind', config.postgresql.rewindOptions)
+  for (const problem of userOptions.problems) log.error(problem)
   // The progress report of pg_rewind shows when it begins to write.
-  const progress = own.args.includes('--progress') ? [] : ['--progress']
+  const progress = userOptions.args.includes('--progress') ? [] : ['--progress']
   const args = (conninfo: string): readonly string[] => [
     ...options,
     '-D',
@@ -65,7 +65,7 @@ export async function runPgRewind(
     ...progress,
     // The agent syncs afterwards, when it has put its marker back into the data directory.
     '--no-sync',
-    ...own.args,
+    ...userOptions.args,
   ]
   return passwordFile.lend(source, async (passfile) => {
     const env = { ...C_LOCALE, ...passfile }
@@ -75,12 +75,12 @@ export async function runPgRewind(
     const tool: SourceTool = { name: 'pg_rewind', version, upstream, source: primary, args, env, signal }
     for (;;) {
       const result = await watchedRewind(context, tool)
-      report(result, log)
+      logOutput(result, log)
       if (result.code === 0) return result
-      const said = lastLine(result) ?? ''
-      if (NO_CONNECTION.test(said)) return { outage: said, ...result }
+      const errorLine = lastLine(result) ?? ''
+      if (NO_CONNECTION.test(errorLine)) return { outage: errorLine, ...result }
       const segment = missingSegment(result)
-      if (!segment || !restoreCommand || options.includes(FETCHES_WAL)) return result
+      if (!segment || !restoreCommand || options.includes(RESTORE_WAL_OPTION)) return result
       const gap = await fillGap(context, restoreCommand, segment, signal)
       if (gap !== 'filled') return gap === 'late' ? withLateArchive(context, result, segment) : result
     }
@@ -98,38 +98,41 @@ function withLateArchive(context: RewindContext, result: RunResult, segment: str
   return { ...result, outage: `pg_rewind needs ${segment}, and restore_command has not delivered it ${within}` }
 }
 
-/** pg_rewind waits without limit for a restore_command that it runs itself, and exits when that is killed. */
+/**
+ * Runs pg_rewind once, and kills a restore_command of it that exceeds its time limit. pg_rewind itself would wait for that command without limit, and
+ * exits when it is killed.
+ */
 async function watchedRewind(context: RewindContext, tool: SourceTool): Promise<SourceToolResult> {
   const { clock } = context
-  const over = new AbortController()
-  const late: string[] = []
+  const finished = new AbortController()
+  const lateSegments: string[] = []
   let lastFetched = null as string | null
   const watch = async (pid: number): Promise<void> => {
     let last = { pid: 0, since: clock.now() }
-    while (!over.signal.aborted) {
+    while (!finished.signal.aborted) {
       const limitMs = fetchLimitMs(context)
       for (const child of childrenOfOne(pid)) {
         const segment = /pg_wal\/([0-9A-F]{24})/.exec(titleOf(child.pid))?.[1]
         lastFetched = segment ?? lastFetched
         if (child.pid !== last.pid) last = { pid: child.pid, since: clock.now() }
         if (!segment || limitMs === null || elapsedMs(last.since, clock.now()) < limitMs) continue
-        late.push(segment)
+        lateSegments.push(segment)
         killTree(child)
       }
-      await clock.sleep(LOOK_MS, over.signal)
+      await clock.sleep(POLL_MS, finished.signal)
     }
   }
   const result = await runSourceTool(context, { ...tool, onStart: (pid) => void watch(pid) })
-  over.abort()
+  finished.abort()
   const wasCutOff = result.outage !== undefined && !hasBegunToWrite(result)
-  const segment = late[0] ?? (wasCutOff ? lastFetched : null)
+  const segment = lateSegments[0] ?? (wasCutOff ? lastFetched : null)
   if (segment === null || result.code === 0) return result
   // pg_rewind restores under the final name, so the next pg_rewind would take a partial file for the whole segment.
   await rm(join(walFolder(context.config().postgresql.dataDir), segment), { force: true })
-  return late.length > 0 ? withLateArchive(context, result, segment) : result
+  return lateSegments.length > 0 ? withLateArchive(context, result, segment) : result
 }
 
-/** Whether this output shows that pg_rewind had finished looking and begun to write. */
+/** Whether this output shows that pg_rewind had finished its analysis and begun to write. */
 export function hasBegunToWrite(result: RunResult): boolean {
   return /need to copy \d+ MB/.test(result.stderr) || /need to copy \d+ MB/.test(result.stdout)
 }
@@ -142,10 +145,10 @@ function serverOptions(config: Config, version: ServerVersion, restoreCommand: s
   const file = mainFilePath(config)
   const isElsewhere = file !== join(config.postgresql.dataDir, 'postgresql.conf')
   if (majorOf(version) < (isElsewhere ? 150000 : 130000)) return []
-  return [...(restoreCommand ? [FETCHES_WAL] : []), ...(isElsewhere ? [`--config-file=${file}`] : [])]
+  return [...(restoreCommand ? [RESTORE_WAL_OPTION] : []), ...(isElsewhere ? [`--config-file=${file}`] : [])]
 }
 
-function report(result: RunResult, log: Log): void {
+function logOutput(result: RunResult, log: Log): void {
   const { code, failure, stdout, stderr } = result
   log.info(`pg_rewind exit code=${code ?? failure}`)
   if (stdout.trim() !== '') log.info(` stdout=${withoutProgress(stdout)}`)
@@ -171,9 +174,9 @@ export function missingSegment({ stderr }: Pick<RunResult, 'stderr'>): string | 
 }
 
 /**
- * Restores a segment as PostgreSQL does: through a shell in the data directory, and under a temporary name.
- * It returns `late` if the archive has not answered in time, and `open` for any other failure.
- * Invariant: `filled` means that `pg_wal` has one more whole segment. None is replaced, so the repeats of pg_rewind come to an end.
+ * Restores a segment as PostgreSQL does: through a shell in the data directory, and under a temporary name. It returns `lateSegments` if the archive
+ * has not answered in time, and `open` (the gap remains) for any other failure. Invariant: `filled` means that `pg_wal` has one more whole segment.
+ * None is replaced, so the repeats of pg_rewind come to an end.
  */
 async function fillGap(
   context: RewindContext,
@@ -184,16 +187,16 @@ async function fillGap(
   const { clock, commands, config, log } = context
   const { dataDir } = config().postgresql
   const wal = walFolder(dataDir)
-  const [arriving, target] = [join(wal, ARRIVING), join(wal, segment)]
+  const [temporary, target] = [join(wal, TEMPORARY_NAME), join(wal, segment)]
   if (await exists(target)) return 'open'
   log.info(`pg_wal lacks segment ${segment}, so the agent asks the archive for it`)
-  await rm(arriving, { force: true })
-  const words = inDataDirectory(dataDir, substituted(restoreCommand, wal, segment, ARRIVING))
+  await rm(temporary, { force: true })
+  const words = inDataDirectory(dataDir, substituted(restoreCommand, wal, segment, TEMPORARY_NAME))
   const { code, failure } = await withBudget(clock, fetchLimitMs(context), signal, (budget) =>
     commands.run(words, { inheritOutput: true, killsTree: true, signal: budget.signal }),
   )
-  if (code === 0 && (await exists(arriving))) return rename(arriving, target).then(() => 'filled')
-  await rm(arriving, { force: true })
+  if (code === 0 && (await exists(temporary))) return rename(temporary, target).then(() => 'filled')
+  await rm(temporary, { force: true })
   log.warning(`restore_command has not delivered ${segment} (${failure ?? `exit code ${code}`})`)
   return failure === 'cancelled' && !signal.aborted ? 'late' : 'open'
 }

@@ -6,7 +6,10 @@ import { walSizes } from '../control-data.ts'
 import type { LocalDataDirectory } from '../data-directory.ts'
 import { readWal } from '../wal/waldump.ts'
 
-/** Where the shutdown checkpoint ends; 0: it is unreadable, or something was written after it. */
+/**
+ * Returns the LSN at which the shutdown checkpoint record ends, which shows whether a cleanly stopped server has WAL past the leader's fork point. It
+ * is 0 if the record is unreadable, or something was written after it.
+ */
 export async function shutdownCheckpointEnd(
   { commands, log }: Pick<Context, 'commands' | 'log'>,
   dataDirectory: Pick<LocalDataDirectory, 'path' | 'controlData'>,

@@ -50,14 +50,14 @@ export class UpstreamQuestions {
     if (inRecovery instanceof NoAnswer) return unreachable(inRecovery)
     if (inRecovery) return { kind: 'in-recovery' }
     const stream = { ...replication, replication: 'true', options: OPTIONS }
-    const found = await this.#ask(
+    const found = await this.#inSession(
       stream,
       async (query): Promise<RewindSource> => {
         const system = await query('IDENTIFY_SYSTEM')
-        const { timeline, lsn } = identified(system)
+        const { timeline, lsn } = parseIdentifySystem(system)
         const history = timeline > 1 ? historyOf(await query(`TIMELINE_HISTORY ${timeline}`)) : []
         // The questions use several connections. A switchover between them would make a good history look diverged.
-        if (identified(await query('IDENTIFY_SYSTEM')).timeline !== timeline)
+        if (parseIdentifySystem(await query('IDENTIFY_SYSTEM')).timeline !== timeline)
           throw new NoAnswer('its timeline has just changed')
         return { kind: 'primary', systemIdentifier: String(system[0]?.['systemid']), timeline, lsn, history }
       },
@@ -66,14 +66,15 @@ export class UpstreamQuestions {
     return found instanceof NoAnswer ? { ...unreachable(found), answered: 'as a primary' } : found
   }
 
+  /** Returns the server's system identifier, timeline and history, or why they are unknown. */
   async historyOf(upstream: Upstream, signal: AbortSignal): Promise<ServerHistory | string> {
     const keywords = this.#keywords(upstream, this.#context.config().postgresql.replication)
     if (!keywords) return NO_ADDRESS
-    const found = await this.#ask(
+    const found = await this.#inSession(
       { ...keywords, replication: 'true' },
       async (query): Promise<ServerHistory> => {
         const system = await query('IDENTIFY_SYSTEM')
-        const { timeline } = identified(system)
+        const { timeline } = parseIdentifySystem(system)
         const history = timeline > 1 ? historyOf(await query(`TIMELINE_HISTORY ${timeline}`)) : []
         return { systemIdentifier: String(system[0]?.['systemid']), timeline, history }
       },
@@ -91,7 +92,7 @@ export class UpstreamQuestions {
     )
     if (!keywords) return null
     const asked = isRewind ? keywords : { ...keywords, replication: 'true' }
-    const found = await this.#ask(asked, (query) => query('SHOW server_version'), signal)
+    const found = await this.#inSession(asked, (query) => query('SHOW server_version'), signal)
     return found instanceof NoAnswer && found.refused ? found.message : null
   }
 
@@ -107,7 +108,7 @@ export class UpstreamQuestions {
     const role = await this.roleOf(upstream, signal)
     const keywords = this.#keywords(upstream, this.#rewindUser())
     if (role !== 'standby' || !keywords) return role
-    const rows = await this.#ask({ ...keywords, options: OPTIONS }, (query) => query(ROLE_AFTER_PAUSE), signal)
+    const rows = await this.#inSession({ ...keywords, options: OPTIONS }, (query) => query(ROLE_AFTER_PAUSE), signal)
     // A rewind user that is not allowed to call `pg_stat_file` can never tell a standby from a restore that will open for writes. The server then
     // counts as a standby, because `unknown` would block the election for as long as that server sends WAL.
     if (rows instanceof NoAnswer && rows.sqlState === INSUFFICIENT_PRIVILEGE) return role
@@ -125,7 +126,7 @@ export class UpstreamQuestions {
   protected async checkpointOn(upstream: Upstream, timeline: number, signal: AbortSignal): Promise<string | null> {
     const keywords = this.#keywords(upstream, this.#rewindUser())
     if (!keywords) return NO_ADDRESS
-    const found = await this.#ask(
+    const found = await this.#inSession(
       keywords,
       async (query) => {
         const [row] = await query(LAST_CHECKPOINT)
@@ -148,10 +149,11 @@ export class UpstreamQuestions {
    */
   protected async writeOn(upstream: Upstream, signal: AbortSignal): Promise<void> {
     const keywords = this.#keywords(upstream, this.#rewindUser())
-    if (keywords) await this.#ask({ ...keywords, options: OPTIONS }, (query) => query(WRITE_WAL), signal)
+    if (keywords) await this.#inSession({ ...keywords, options: OPTIONS }, (query) => query(WRITE_WAL), signal)
   }
 
-  async #ask<T>(
+  /** Runs `use` in a new session. The first query without an answer ends it. */
+  async #inSession<T>(
     keywords: ConnectionKeywords,
     use: (query: (sql: string, limitMs?: number) => Promise<readonly SqlRow[]>) => Promise<T>,
     signal: AbortSignal,
@@ -184,7 +186,7 @@ export class UpstreamQuestions {
     const keywords = this.#keywords(upstream, this.#rewindUser())
     if (!keywords) return new NoAnswer(NO_ADDRESS)
     const asked = { ...keywords, options: OPTIONS }
-    const rows = await this.#ask(asked, (query) => query('SELECT pg_is_in_recovery() AS r'), signal)
+    const rows = await this.#inSession(asked, (query) => query('SELECT pg_is_in_recovery() AS r'), signal)
     return rows instanceof NoAnswer ? rows : rows[0]?.['r'] !== false
   }
 }
@@ -235,7 +237,7 @@ function rowsOf(outcome: SqlOutcome): readonly SqlRow[] {
       })
 }
 
-function identified(rows: readonly SqlRow[]): { readonly timeline: Timeline; readonly lsn: Lsn } {
+function parseIdentifySystem(rows: readonly SqlRow[]): { readonly timeline: Timeline; readonly lsn: Lsn } {
   const timeline = parseTimeline(rows[0]?.['timeline'])
   const lsn = parseLsn(rows[0]?.['xlogpos'])
   if (timeline === null || lsn === null) throw new NoAnswer('it does not report its timeline and position')

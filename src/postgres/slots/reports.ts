@@ -14,37 +14,43 @@ type Parts = Pick<Context, 'clock' | 'log' | 'problems'>
 /** Puts what is wrong with this server's slots into the log and into the member's problems. */
 export class SlotReports {
   readonly #parts: Parts
-  readonly #said = new Set<string>()
+  readonly #logged = new Set<string>()
   #unreadySince: Instant | null = null
 
   constructor(parts: Parts) {
     this.#parts = parts
   }
 
-  reportUnready(words: string | null): void {
+  /** Reports a problem if this standby's logical slots stay unready for a failover. `shortfall` says what it lacks, or is `null`. */
+  reportUnready(shortfall: string | null): void {
     const { clock, problems } = this.#parts
     const now = clock.now()
-    this.#unreadySince = words === null ? null : (this.#unreadySince ?? now)
+    this.#unreadySince = shortfall === null ? null : (this.#unreadySince ?? now)
     const isLasting = this.#unreadySince !== null && elapsedMs(this.#unreadySince, now) >= UNREADY_TOLERATED_MS
     const advice = 'Check that the consumer runs, hot_standby_feedback and, for a failover slot, sync_replication_slots'
     problems.report(
       'slot_not_ready',
-      isLasting ? `This member ${words}: a failover to it may leave a gap. ${advice}` : null,
+      isLasting ? `This member ${shortfall}: a failover to it may leave a gap. ${advice}` : null,
     )
   }
 
-  /** @param failures why wanted slots could not be created in this cycle */
+  /**
+   * Reports the gaps (changes that a consumer cannot get any more), and the slots that the plan has left in place although they are not wanted:
+   * `leave-active` has a client, `leave-last` may be the last copy of a configured slot, and `leave-unmanaged` is not configured at all.
+   * @param errors faults in the configuration of the slots
+   * @param failures why wanted slots could not be created in this cycle
+   */
   report(input: PlanInput, steps: readonly SlotStep[], errors: readonly string[], failures: readonly string[]): void {
     const { log, problems } = this.#parts
     const { observation, records } = input
-    const named = (kind: 'leave-active' | 'leave-last' | 'leave-unmanaged'): readonly string[] =>
+    const slotsWithStep = (kind: 'leave-active' | 'leave-last' | 'leave-unmanaged'): readonly string[] =>
       steps.flatMap((step) => (step.kind === kind ? [step.name] : []))
     const onlyCopies = observation.slots.filter(
       (slot) => observation.inRecovery && isOwnFailoverSlot(slot) && ownSlotFate(slot, input) === 'only-copy',
     )
     const unusable = [
       ...failures,
-      ...named('leave-last').map(
+      ...slotsWithStep('leave-last').map(
         (name) =>
           `Logical slot ${name} is kept, but its entry in slots, use_slots or this member's tags do not ask for it: correct that, or remove the entry`,
       ),
@@ -53,12 +59,12 @@ export class SlotReports {
           `The primary lacks failover slot ${name}, and this member has it: switch over to it, or run here SELECT pg_drop_replication_slot('${name}')`,
       ),
     ]
-    const active = named('leave-active').map(
+    const active = slotsWithStep('leave-active').map(
       (name) => `Slot '${name}' should be dropped, but stays while a client is connected to it`,
     )
-    this.#complain([...errors, ...active, ...unusable])
+    this.#logNewErrors([...errors, ...active, ...unusable])
     problems.report('slot_unusable', unusable.join('; ') || null)
-    const unmanaged = named('leave-unmanaged').toSorted().join(', ')
+    const unmanaged = slotsWithStep('leave-unmanaged').toSorted().join(', ')
     const limit = spanText(unusedLimitMs(input.situation.settings))
     const warning = `The agent drops a logical slot that is not in slots after ${limit} without a consumer, and a failover loses it. Add to slots or ignore_slots: ${unmanaged}`
     if (problems.report('slot_unmanaged', unmanaged === '' ? null : warning)) log.warning(warning)
@@ -67,9 +73,9 @@ export class SlotReports {
   }
 
   /** Logs errors about slots. An error lasts for many cycles, and is logged only when it appears. */
-  #complain(errors: readonly string[]): void {
-    for (const text of errors) if (!this.#said.has(text)) this.#parts.log.error(text)
-    this.#said.clear()
-    for (const text of errors) this.#said.add(text)
+  #logNewErrors(errors: readonly string[]): void {
+    for (const text of errors) if (!this.#logged.has(text)) this.#parts.log.error(text)
+    this.#logged.clear()
+    for (const text of errors) this.#logged.add(text)
   }
 }

@@ -61,8 +61,11 @@ function intactPermanentSlots({ view }: Cluster, seen: Observation): readonly st
 }
 
 /**
- * Keeps the replication slots of this server as the cluster needs them: in each cycle, `sync` plans the steps and runs them. The class also computes
- * the "records" of the logical slots that the leader keeps in the DCS. A "gap" in a record says that the slot's consumer cannot get every change.
+ * Keeps the replication slots of this server as the cluster needs them: in each cycle, `sync` plans the steps and runs them.
+ *
+ * The class also computes the records of logical slots that the leader keeps in the DCS, so that a slot which a failover has lost is noticed. A
+ * record has a *gap* if the slot's consumer cannot get every change. A record is *presumed* if the last primary may have created that configured slot
+ * just before it failed, without recording it.
  */
 export class ServerSlots implements ReplicationSlots {
   readonly #parts: SlotParts
@@ -70,12 +73,13 @@ export class ServerSlots implements ReplicationSlots {
   readonly #steps: SlotSteps
   readonly #reports: SlotReports
   readonly #unmanaged = new UnmanagedSlots()
+  /** Permanent logical slots that were dropped and created again under the same name since the previous cycle. */
   #recreated: readonly string[] = []
   #postmasterIdentity: string | null = null
-  #wantedBefore: ReadonlyMap<string, WantedSlot> = new Map()
+  #lastWanted: ReadonlyMap<string, WantedSlot> = new Map()
   #states: SlotStates | null = null
   /** The `states` at this postmaster's last cycle as a standby. */
-  #beforePromotion: SlotStates | null = null
+  #statesAsStandby: SlotStates | null = null
   /** The slots that this agent has seen with a record. If such a record is gone, the slot was dropped on purpose. */
   readonly #recorded = new Set<string>()
   /** For each configured slot that the last primary may have had without a record: whether a trial shows that such a slot can be created. */
@@ -97,7 +101,7 @@ export class ServerSlots implements ReplicationSlots {
    * `sync`.
    */
   get states(): SlotStates | null {
-    if (this.#states === null || this.#isSameServer()) return this.#states
+    if (this.#states === null || this.#isSamePostmaster()) return this.#states
     return Object.fromEntries(Object.keys(this.#states).map((name) => [name, 'unverified']))
   }
 
@@ -106,21 +110,27 @@ export class ServerSlots implements ReplicationSlots {
     return { ...this.#unmanaged.leftBehind, ...this.#parts.slotWitness.unrecorded }
   }
 
+  /** Returns the records to write to the DCS: the `known` ones, the presumed ones, and the gaps that `seen` shows. */
   records(known: SlotRecords, { view, settings }: Cluster, seen: Observation | null): SlotRecords {
     const presumed = withPresumed(known, this.#situation({ view, settings }), this.#recorded)
     return seen ? this.#withGaps(presumed, { view, settings }, seen) : presumed
   }
 
+  /** Returns the records to write at a clean shutdown, including slots that no cycle has recorded yet. */
   recordsAtShutdown(cluster: Cluster): Promise<SlotRecords> {
     const situation = { ...this.#situation(cluster), role: 'primary' } as const
     return withLastSlots(cluster.view.status.logicalSlots ?? {}, situation, (name) => this.#parts.slotWitness.has(name))
   }
 
+  /**
+   * Adds the gaps: for slots that this server lacks or has recreated, that a former primary reports as left behind, that have expired without a
+   * consumer, or that are given up to free the disk.
+   */
   #withGaps(all: SlotRecords, { view, settings }: Cluster, seen: Observation): SlotRecords {
     const known = Object.fromEntries(
       Object.entries(all).filter(([name, { presumed }]) => !presumed || this.#couldExist.get(name) !== false),
     )
-    const beforePromotion = this.#isSameServer() ? this.#beforePromotion : null
+    const beforePromotion = this.#isSamePostmaster() ? this.#statesAsStandby : null
     const facts = {
       name: this.#parts.config().name,
       known,
@@ -142,8 +152,8 @@ export class ServerSlots implements ReplicationSlots {
   }
 
   /**
-   * A configured slot that cannot be created at all is not assumed to have existed. Otherwise a faulty entry in `slots` would become a gap at
-   * each failover.
+   * Returns the records, after a trial of each presumed slot. A configured slot that cannot be created at all is not assumed to have existed.
+   * Otherwise a faulty entry in `slots` would become a gap at each failover.
    */
   async #recordsOnPrimary(situation: SlotSituation, seen: Observation, signal: AbortSignal): Promise<SlotRecords> {
     const records = (): SlotRecords => this.records(situation.view.status.logicalSlots ?? {}, situation, seen)
@@ -170,10 +180,10 @@ export class ServerSlots implements ReplicationSlots {
     if (outcome.kind !== 'observed') return []
     const { observation } = outcome
     const situation = this.#situation({ view, settings })
-    await this.#noticeRestart()
+    await this.#resetAfterRestart()
     await this.#parts.slotWitness.settle(situation, observation)
     const { slots: wanted, errors } = wantedSlots(situation)
-    this.#wantedBefore = wanted
+    this.#lastWanted = wanted
     this.#recreated = await this.#parts.slotWitness.recreatedAmong(intactPermanentSlots(situation, observation))
     const records = observation.inRecovery
       ? this.#withGaps(view.status.logicalSlots ?? {}, situation, observation)
@@ -204,41 +214,46 @@ export class ServerSlots implements ReplicationSlots {
     const failures = await this.#steps.performAll(steps, signal)
     this.#reports.report(input, steps, errors, failures)
     const dropped = steps.flatMap((step) => (step.kind === 'drop' ? [step.name] : []))
-    await this.#assess(input, dropped, signal)
+    await this.#assessReadiness(input, dropped, signal)
     // If this standby has dropped a slot to free its disk, the slot is copied again only once it has reached the LSN at which this standby was at
     // the drop. An earlier copy would fill the disk again.
-    const fits = (name: string): boolean => (wanted.get(name)?.lsn ?? 0) >= (this.#parts.givenUp.dropped.get(name) ?? 0)
-    const missing = steps.flatMap((step) => (step.kind === 'copy-logical' && fits(step.name) ? [step.name] : []))
+    const isPastDropLsn = (name: string): boolean =>
+      (wanted.get(name)?.lsn ?? 0) >= (this.#parts.givenUp.dropped.get(name) ?? 0)
+    const missing = steps.flatMap((step) =>
+      step.kind === 'copy-logical' && isPastDropLsn(step.name) ? [step.name] : [],
+    )
     return this.#copies.copyable(missing, situation, observation, signal)
   }
 
   copyLogical(names: readonly string[], leader: Member, signal: AbortSignal): Promise<boolean> {
     const wanted = names.flatMap((name) => {
-      const slot = this.#wantedBefore.get(name)
+      const slot = this.#lastWanted.get(name)
       return slot?.kind === 'logical' ? [slot] : []
     })
     return this.#copies.copy(wanted, leader, signal)
   }
 
+  /** Makes the next `sync` verify this standby's slot copies again. */
   scheduleReload(): void {
     this.#copies.forget()
   }
 
-  #isSameServer(): boolean {
+  #isSamePostmaster(): boolean {
     return this.#parts.server.identity === this.#postmasterIdentity
   }
 
-  async #noticeRestart(): Promise<void> {
-    if (this.#isSameServer()) return
+  /** After a restart of PostgreSQL, forgets what was known of the previous postmaster. */
+  async #resetAfterRestart(): Promise<void> {
+    if (this.#isSamePostmaster()) return
     this.#postmasterIdentity = this.#parts.server.identity
-    this.#beforePromotion = null
+    this.#statesAsStandby = null
     this.#copies.forget()
     this.#couldExist.clear()
     await this.#parts.slotWitness.readDisk()
   }
 
   /** Finds out which logical slots this server could serve as a primary. */
-  async #assess(input: PlanInput, dropped: readonly string[], signal: AbortSignal): Promise<void> {
+  async #assessReadiness(input: PlanInput, dropped: readonly string[], signal: AbortSignal): Promise<void> {
     const { situation, wanted, observation, records } = input
     const isUsable = ({ name, type, walStatus, failover, confirmedFlushLsn }: SlotFact): boolean => {
       const record = ofSlot(records, name)
@@ -252,7 +267,7 @@ export class ServerSlots implements ReplicationSlots {
     const states: SlotStates = { ...Object.fromEntries(usable.map(({ name }) => [name, 'ready'])), ...verified }
     const isDecoding = textForm(this.#parts.config().postgresql.parameters['wal_level']).toLowerCase() === 'logical'
     this.#states = isDecoding || usable.length > 0 || Object.keys(records).length > 0 ? states : null
-    if (observation.inRecovery) this.#beforePromotion = states
+    if (observation.inRecovery) this.#statesAsStandby = states
     const isCandidate = observation.inRecovery && !isNofailover(situation.tags) && !situation.settings.standbyCluster
     this.#reports.reportUnready(isCandidate ? shortfallWords(slotShortfall(requiredSlots(records), states)) : null)
   }

@@ -25,19 +25,21 @@ import { type GapFacts, isAcknowledged } from './gaps.ts'
 const BEFORE_PROMOTION = timeline(1)
 
 /**
- * Adds the slots that the last primary may have had without a record. That is done only until this member has written the DCS key `status` itself.
+ * Adds *presumed* records for the slots that the last primary may have had without a record: the configured logical slots, and the failover slots of
+ * which a standby has a copy. That is done only until this member has written the DCS key `status` itself.
  * @param dropped names that once had a record: if the record is gone, the slot was dropped on purpose
  */
 export function withPresumed(known: SlotRecords, situation: SlotSituation, dropped: ReadonlySet<string>): SlotRecords {
   const { view, settings, name: self } = situation
   const { leader, slots: positions, lastLsn, shutdownLsn } = view.status
   if (settings.standbyCluster || leader?.name === self) return known
-  // `shutdownLsn` alone does not show this: it also comes from older releases, and outlasts the promotion of the next leader.
-  const isComplete = shutdownLsn !== undefined && leader?.hasRecordedSlots === true
-  const hasSign = (name: string): boolean =>
+  // A primary that shut down cleanly has recorded all its slots, so a configured slot then counts only with evidence that it existed. `shutdownLsn`
+  // alone does not prove that: it also comes from older releases, and outlasts the promotion of the next leader.
+  const hasRecordedAll = shutdownLsn !== undefined && leader?.hasRecordedSlots === true
+  const hasEvidence = (name: string): boolean =>
     ofSlot(positions, name) !== undefined ||
     view.members.some(({ data }) => ofSlot(data.logicalSlots, name) === 'ready')
-  const permanent = permanentSlots(situation).filter(({ name }) => !isComplete || hasSign(name))
+  const permanent = permanentSlots(situation).filter(({ name }) => !hasRecordedAll || hasEvidence(name))
   const copies = view.members
     .flatMap(({ data }) => Object.keys(data.logicalSlots ?? {}))
     .filter((name) => ofSlot(settings.permanentSlots, name) === undefined)

@@ -1,4 +1,7 @@
-/* The leader's side of replication. One event sends a follower at most one append, so a long backlog flows at the pace of its answers. */
+/*
+ * The Raft leader's side of log replication. One event sends a follower at most one append, so a long backlog flows at the pace of its answers. A
+ * `Feed` is the leader's record of one follower's progress, and its `match` is the last index that the follower has acknowledged.
+ */
 import { Feed } from './feed.ts'
 import { reachedByMajority } from './membership.ts'
 import { confirmReads } from './reads.ts'
@@ -19,7 +22,7 @@ export function publish(state: State, body: EntryBody): number {
   return index
 }
 
-/** Sends a follower its next entries or a snapshot. Its `Feed`, the leader's record of that follower's progress, decides what is due. */
+/** Sends a follower the entries or the snapshot that are due. With `evenEmpty`, an append without entries is sent too. */
 function sendNextAppend(state: State, to: NodeId, evenEmpty: boolean): void {
   const body = state.followers.get(to)?.take(evenEmpty)
   if (body) send(state, to, body)

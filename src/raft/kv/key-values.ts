@@ -9,7 +9,7 @@ export interface LeaseState {
 }
 
 /** The whole state, as a snapshot stores it. */
-interface Image {
+interface Snapshot {
   readonly format: 1
   readonly keys: readonly KeyValue[]
   readonly leases: readonly (readonly [string, LeaseState])[]
@@ -17,8 +17,10 @@ interface Image {
 }
 
 /**
- * The state machine: keys with versions, leases that keys live on, sessions. The same entries make the same state
- * everywhere; time enters only as the leader's `expire` commands.
+ * The replicated state machine of the built-in Raft, a small key-value store. A key's version is the index of the log entry that wrote it, and a key
+ * may be bound to a lease that deletes it on expiry. Client sessions make a retried transaction take effect only once.
+ *
+ * The same entries give the same state on every member, because time enters only through the leader's `expire` commands.
  */
 export class KeyValues {
   readonly #keys: Map<string, KeyValue>
@@ -30,7 +32,7 @@ export class KeyValues {
 
   /** @param snapshot the result of `image` after the entry `index` */
   constructor(snapshot: string | null = null, index = 0) {
-    const image = snapshot ? readImage(snapshot) : null
+    const image = snapshot ? parseSnapshot(snapshot) : null
     this.#keys = new Map(image?.keys.map((kv) => [kv.key, kv]))
     this.#leases = new Map(image?.leases)
     this.#sessions = new Sessions(image?.sessions)
@@ -40,7 +42,7 @@ export class KeyValues {
 
   /** Returns the snapshot data of a state that has only these keys. */
   static imageOf(keys: readonly KeyValue[]): string {
-    return JSON.stringify({ format: 1, keys, leases: [], sessions: [] } satisfies Image)
+    return JSON.stringify({ format: 1, keys, leases: [], sessions: [] } satisfies Snapshot)
   }
 
   get index(): number {
@@ -65,7 +67,7 @@ export class KeyValues {
   }
 
   image(): string {
-    const image: Image = {
+    const image: Snapshot = {
       format: 1,
       keys: [...this.#keys.values()],
       leases: [...this.#leases],
@@ -77,10 +79,10 @@ export class KeyValues {
   /** @param text `null` for an entry that holds no command */
   apply(index: number, text: string | null): Result | null {
     this.#index = index
-    return text === null ? null : this.#carryOut(index, readCommand(text))
+    return text === null ? null : this.#execute(index, readCommand(text))
   }
 
-  #carryOut(index: number, command: Command): Result {
+  #execute(index: number, command: Command): Result {
     switch (command.kind) {
       case 'open':
         this.#sessions.open(index)
@@ -90,6 +92,7 @@ export class KeyValues {
         return { kind: 'expired' }
       case 'transaction': {
         const { session, request, answeredBelow } = command
+        // A request that was applied before gets its earlier result again.
         const before = this.#sessions.find(session, request)
         if (before === 'unknown') return { kind: 'no-session' }
         if (before !== 'new') return before
@@ -100,6 +103,7 @@ export class KeyValues {
     }
   }
 
+  /** Applies the changes of the first branch whose conditions all hold. */
   #transact(index: number, session: number, { branches }: Transaction): Result {
     const branch = branches.findIndex(({ conditions }) => conditions.every((condition) => this.#holds(condition)))
     for (const change of branches[branch]?.changes ?? []) this.#change(index, session, change)
@@ -160,8 +164,8 @@ export class KeyValues {
   }
 }
 
-function readImage(text: string): Image {
-  const image = JSON.parse(text) as Image
+function parseSnapshot(text: string): Snapshot {
+  const image = JSON.parse(text) as Snapshot
   if (image.format !== 1) throw new Error(`a snapshot of format ${String(image.format)} cannot be read`)
   return image
 }

@@ -22,23 +22,23 @@ export async function firstSuccess<T>(
   attempt: (budget: Budget) => Promise<T>,
   isSuccess: (outcome: T) => boolean,
 ): Promise<T | undefined> {
-  const open = new Map<AbortController, Promise<T>>()
+  const running = new Map<AbortController, Promise<T>>()
   const successes: T[] = []
-  const run = async (end: AbortController): Promise<T> => {
-    const outcome = await attempt({ deadline, signal: end.signal })
-    open.delete(end)
+  const run = async (abort: AbortController): Promise<T> => {
+    const outcome = await attempt({ deadline, signal: abort.signal })
+    running.delete(abort)
     if (isSuccess(outcome)) successes.push(outcome)
     return outcome
   }
   let last: Promise<T> | undefined
   while (successes.length === 0 && pacing.mayTry()) {
-    const [end, headStart] = [new AbortController(), pacing.headStart()]
-    last = run(end)
-    open.set(end, last)
-    await Promise.race([...open.values(), aborted(headStart.signal)])
+    const [abort, headStart] = [new AbortController(), pacing.headStart()]
+    last = run(abort)
+    running.set(abort, last)
+    await Promise.race([...running.values(), aborted(headStart.signal)])
     headStart.done()
     if (successes.length === 0) await pacing.pause()
   }
-  for (const end of open.keys()) end.abort()
+  for (const abort of running.keys()) abort.abort()
   return successes[0] ?? last
 }

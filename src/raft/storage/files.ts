@@ -1,3 +1,7 @@
+/*
+ * File operations for Raft's storage. A member must not forget a vote or an entry that it has acknowledged, so writes are synced, and a full disk is
+ * told apart from a broken one.
+ */
 import { cp, type FileHandle, mkdir, open, readdir, readFile, rename, unlink } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
 import { ownFolder } from '../../files/own-folder.ts'
@@ -43,10 +47,10 @@ export async function syncFolder(folder: string): Promise<void> {
 /** Writes the file atomically: it writes and syncs a temporary file, renames it, and syncs the folder. */
 export async function writeWhole(folder: string, name: string, content: Buffer): Promise<void> {
   const path = join(folder, name)
-  const aside = `${path}.new`
+  const temporary = `${path}.new`
   let handle: FileHandle | null = null
   try {
-    handle = await open(aside, 'w', 0o600)
+    handle = await open(temporary, 'w', 0o600)
     await handle.writeFile(content)
     await handle.sync()
   } catch (error) {
@@ -54,16 +58,16 @@ export async function writeWhole(folder: string, name: string, content: Buffer):
   } finally {
     await handle?.close()
   }
-  await rename(aside, path)
+  await rename(temporary, path)
   await syncFolder(folder)
 }
 
-/** @returns the numbers of the files that are called `<before><number><after>`, lowest first */
-export async function numbered(folder: string, before: string, after: string): Promise<number[]> {
+/** @returns the numbers of the files that are called `<prefix><number><suffix>`, lowest first */
+export async function numbered(folder: string, prefix: string, suffix: string): Promise<number[]> {
   const names = await readdir(folder)
   return names
-    .filter((name) => name.startsWith(before) && name.endsWith(after))
-    .map((name) => name.slice(before.length, name.length - after.length))
+    .filter((name) => name.startsWith(prefix) && name.endsWith(suffix))
+    .map((name) => name.slice(prefix.length, name.length - suffix.length))
     .filter((digits) => /^\d+$/.test(digits))
     .map(Number)
     .sort((a, b) => a - b)

@@ -22,7 +22,7 @@ export class Strangers {
   }
 
   admit(socket: Socket): void {
-    const oldest = this.#inTheWayOf(socket)
+    const oldest = this.#socketToEvict(socket)
     if (oldest) {
       this.passed(oldest)
       oldest.destroy()
@@ -36,7 +36,7 @@ export class Strangers {
     this.#sockets.delete(keyOf(socket))
   }
 
-  #inTheWayOf({ remoteAddress = '' }: Socket): Socket | undefined {
+  #socketToEvict({ remoteAddress = '' }: Socket): Socket | undefined {
     const byAddress = new Map<string, Socket[]>()
     for (const socket of this.#sockets.values()) {
       const { remoteAddress: from = '' } = socket

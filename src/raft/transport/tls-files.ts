@@ -17,7 +17,7 @@ export interface TlsMaterial {
   readonly key: Buffer
 }
 
-/** Holds the certificates, and reads them again when a file has changed. */
+/** Holds the TLS certificates of the built-in Raft, and reads them again when a file has changed, so that a renewal needs no restart. */
 export class TlsFiles {
   readonly #paths: TlsPaths
   readonly #warn: (text: string) => void

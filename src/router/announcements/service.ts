@@ -25,7 +25,7 @@ interface Reply {
 
 /**
  * Serves `POST /hold`. Patroni cannot tell routers that it stops, so its `before_stop` script does that with `matriarch router hold`. The server
- * answers once the router holds the clients.
+ * answers once the router holds (pauses) the clients of its PgBouncer, so that they wait instead of getting errors.
  */
 export function announcementServer(clusters: readonly Announcing[]): Server {
   const server = createServer({ requestTimeout: REQUEST_MS, headersTimeout: REQUEST_MS }, (request, response) => {
@@ -42,8 +42,8 @@ async function reply(request: IncomingMessage, clusters: readonly Announcing[]):
   if (request.method !== 'POST' || request.url !== '/hold') return { status: 404, text: 'expected POST /hold' }
   const body = parseJson(await bodyOf(request))
   const { scope, member, limit_ms: limitMs } = isObject(body) ? body : {}
-  const isFit = typeof limitMs === 'number' && limitMs > 0 && limitMs <= LIMIT_MAX_MS
-  if (typeof scope !== 'string' || typeof member !== 'string' || !isFit)
+  const isValidLimit = typeof limitMs === 'number' && limitMs > 0 && limitMs <= LIMIT_MAX_MS
+  if (typeof scope !== 'string' || typeof member !== 'string' || !isValidLimit)
     return { status: 400, text: 'expected {"scope": "…", "member": "…", "limit_ms": 5000}' }
   const cluster = clusters.find((one) => one.scope === scope)
   if (cluster?.authorization && !isSame(request.headers.authorization ?? '', cluster.authorization))

@@ -38,7 +38,7 @@ export async function takeBaseCopy(
     if (amount) onAmount?.(amount)
     return amount !== null
   }
-  const lastTry = later(clock.now(), RETRY_WITHIN_MS)
+  const retryDeadline = later(clock.now(), RETRY_WITHIN_MS)
   for (;;) {
     const taken = await runTool(argv, {
       limitMs: DAY_MS,
@@ -48,16 +48,16 @@ export async function takeBaseCopy(
       onErrorLine,
     })
     if (taken.kind === 'done') break
-    if (signal.aborted || clock.now() >= lastTry) return taken.reason
+    if (signal.aborted || clock.now() >= retryDeadline) return taken.reason
     await clock.sleep(RETRY_PAUSE_MS, signal)
   }
   // With these files, a copy of a standby would go on replicating.
   for (const name of SIGNAL_FILES) await rm(join(dataDir, name), { force: true })
-  await writeFile(join(dataDir, 'postgresql.auto.conf'), FOLLOWS_NOBODY + NO_WORKERS, { flag: 'a' })
+  await writeFile(join(dataDir, 'postgresql.auto.conf'), NO_REPLICATION + NO_WORKERS, { flag: 'a' })
   return null
 }
 
-const FOLLOWS_NOBODY = `primary_conninfo = ''\nprimary_slot_name = ''\nrestore_command = ''\nsynchronous_standby_names = ''\n`
+const NO_REPLICATION = `primary_conninfo = ''\nprimary_slot_name = ''\nrestore_command = ''\nsynchronous_standby_names = ''\n`
 /** A background worker of an extension could change rows in the copy, which would then differ from the cluster. */
 const NO_WORKERS = 'max_worker_processes = 0\n'
 
@@ -73,8 +73,14 @@ export async function recoverTo(
   clock: Clock,
   signal: AbortSignal,
 ): Promise<string | null> {
-  const words = { ...from.security, host: from.host, port: from.port, user: from.user, password: from.password ?? '' }
-  const conninfo = Object.entries(words)
+  const keywords = {
+    ...from.security,
+    host: from.host,
+    port: from.port,
+    user: from.user,
+    password: from.password ?? '',
+  }
+  const conninfo = Object.entries(keywords)
     .filter(([, value]) => value !== '')
     .map(([name, value]) => `${name}='${value.replaceAll(/[\\']/g, (character) => `\\${character}`)}'`)
     .join(' ')

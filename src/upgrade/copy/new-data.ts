@@ -1,3 +1,7 @@
+/*
+ * Builds the data directory of the new cluster in a logical upgrade: a base backup of the old cluster, recovery to the LSN at which logical
+ * replication takes over, pg_upgrade, ANALYZE, an optional REINDEX, and the caller's last step. Each step returns why it failed, or `null`.
+ */
 import { rm } from 'node:fs/promises'
 import { join } from 'node:path'
 import type { ReportProgress } from '../../cluster/reports/work-progress.ts'
@@ -60,7 +64,7 @@ const PORT = '5432'
 export async function makeNewData(request: NewDataRequest, clock: Clock, signal: AbortSignal): Promise<NewData> {
   const { from, old, target, user, dataDir, workDir, position, finish, reindexes, onStep, onProgress } = request
   const steps: Step[] = []
-  const take = async (name: string, work: () => Promise<string | null>): Promise<string | null> => {
+  const runStep = async (name: string, work: () => Promise<string | null>): Promise<string | null> => {
     onStep(name)
     onProgress?.(name)
     const began = clock.now()
@@ -82,7 +86,7 @@ export async function makeNewData(request: NewDataRequest, clock: Clock, signal:
       accessFile,
       logFile: join(workDir, 'old.log'),
     }
-    const fresh = { dataDir, binDir: target.binDir, socketDir, port: PORT, logFile: join(workDir, 'new.log') }
+    const newServer = { dataDir, binDir: target.binDir, socketDir, port: PORT, logFile: join(workDir, 'new.log') }
     let superuser = user
     const plan: readonly (readonly [string, () => Promise<string | null>])[] = [
       ['copy', () => takeBaseCopy(from, copy, clock, signal, (amount) => onProgress?.('copy', amount))],
@@ -107,12 +111,12 @@ export async function makeNewData(request: NewDataRequest, clock: Clock, signal:
           return null
         },
       ],
-      ['statistics', () => inNewServer(() => vacuum('vacuumdb', '--all', '--analyze-only'))],
-      ...(reindexes ? [['indexes', () => inNewServer(() => vacuum('reindexdb', '--all'))] as const] : []),
-      ['check', () => inNewServer(() => finish(fresh, superuser))],
+      ['statistics', () => inNewServer(() => runClientTool('vacuumdb', '--all', '--analyze-only'))],
+      ...(reindexes ? [['indexes', () => inNewServer(() => runClientTool('reindexdb', '--all'))] as const] : []),
+      ['check', () => inNewServer(() => finish(newServer, superuser))],
     ]
-    const vacuum = async (program: string, ...words: readonly string[]): Promise<string | null> => {
-      const argv = [join(target.binDir, program), '-h', socketDir, '-p', PORT, '-U', superuser, '-w', '-q', ...words]
+    const runClientTool = async (program: string, ...options: readonly string[]): Promise<string | null> => {
+      const argv = [join(target.binDir, program), '-h', socketDir, '-p', PORT, '-U', superuser, '-w', '-q', ...options]
       const done = await runTool(argv, {
         limitMs: DAY_MS,
         signal,
@@ -123,14 +127,14 @@ export async function makeNewData(request: NewDataRequest, clock: Clock, signal:
     }
     const inNewServer = async (work: () => Promise<string | null>): Promise<string | null> => {
       let problem: string | null = null
-      const refusal = await withPrivateServer(fresh, signal, async () => {
+      const refusal = await withPrivateServer(newServer, signal, async () => {
         problem = await work()
       })
       return refusal ?? problem
     }
     try {
       for (const [name, work] of plan) {
-        const problem = await take(name, work)
+        const problem = await runStep(name, work)
         if (signal.aborted) return { kind: 'failed', step: name, reason: 'cancelled' }
         if (problem === null) continue
         const logs = await logFiles([workDir, socketDir], dataDir)

@@ -1,7 +1,7 @@
 /**
- * Forecasts what would happen if one host were lost now. The verdict is that of the HA cycle's own judge, in ha/leadership/succession/preview.ts and
- * outcome.ts. test/simulation/checks/forecast.test.ts compares the forecasts with simulated losses. The forecast includes neither packet loss nor a
- * failsafe promise that outlasts its outage.
+ * Forecasts for `status` what would happen if one host were lost now. It uses the HA cycle's own rules (ha/leadership/succession/outcome.ts) on a
+ * `Layout`: the cluster's servers, and the voters of its DCS. The forecast ignores packet loss, and a member that still honours a failsafe check from
+ * an earlier DCS outage. test/simulation/checks/forecast.test.ts compares the forecasts with simulated losses.
  */
 
 import { namesText } from '../../../cluster/text/quantities.ts'
@@ -24,6 +24,7 @@ export interface Forecast {
 
 export const QUORUM_KEPT = 'the DCS keeps its quorum'
 
+/** The hosts whose loss is forecast: the servers, and the voters of the DCS unless that runs elsewhere. */
 export function hostsOf({ servers, voters }: Layout): readonly string[] {
   return voters?.isExternal ? servers : [...new Set([...servers, ...(voters?.present ?? [])])]
 }

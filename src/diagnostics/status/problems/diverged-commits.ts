@@ -8,9 +8,9 @@ import { type Found, problemOf, way } from '../advice/ways.ts'
 import type { ClusterFacts, HeardMember } from '../facts.ts'
 
 /*
- * After a failover, a member may turn out to have commits that the new leader lacks. `status` warns of them, because the application may have
- * to repeat those writes. It is only a note, or nothing, where they were never acknowledged, were undone on purpose, or belong to a failover
- * drill.
+ * After a failover, a member may turn out to have commits that the new leader lacks. `status` warns of them, because the application may have to
+ * repeat those writes. Commits that were never acknowledged, or that a PITR has undone on purpose, get only a note (the lowest severity). Those of a
+ * failover drill (`matriarchctl drill`) are not reported.
  */
 
 /**

@@ -1,6 +1,7 @@
 /*
- * Two sites share no lock, so a site closes (runs no primary) if its partner site was promoted (`replaced`) or may have been (`held`). This file
- * has the advice of `status` for a closed site, for one that a restart would close, and for one that nothing would close.
+ * A primary cluster and its standby cluster (two *sites*, each the other's *partner*) share no lock. So a site closes (runs no primary) if its
+ * partner was promoted (`replaced`) or may have been (`held`). This file has the advice of `status` for a closed site, for one that a restart would
+ * close, and for one that nothing would close.
  */
 import { OTHER_SITE_SLOT } from '../../../cluster/connections/other-site.ts'
 import { isKeptOpen, parsePartnerSite } from '../../../cluster/partner-site.ts'
@@ -10,7 +11,7 @@ import { type ClusterFacts, leaderOf } from '../facts.ts'
 
 type Site = Pick<ClusterFacts, 'scope'>
 
-function rejoining({ scope }: Site, text: string): FoundWay {
+function rejoinRemedy({ scope }: Site, text: string): FoundWay {
   return way('rejoin_site', text, {
     command: commandLine`matriarchctl demote-cluster ${scope} --rejoin`,
     loses: unknownLoss('the commits that only this site has; they stay in its old data'),
@@ -18,7 +19,7 @@ function rejoining({ scope }: Site, text: string): FoundWay {
 }
 
 /** The agents of 5.4 and earlier ignore `keep_open`, so only the removal of the section opens them. */
-function opening({ scope }: Site, condition: string): FoundWay {
+function keepOpenRemedy({ scope }: Site, condition: string): FoundWay {
   return way('edit_config', `${condition}, open this site; agents before 5.5 need --set partner_site=null.`, {
     command: commandLine`matriarchctl edit-config ${scope} --set partner_site.keep_open=true`,
     loses: unknownLoss('every commit that the partner site has taken as a primary, or still takes (split-brain)'),
@@ -34,8 +35,8 @@ export function replacedSiteAdvice(site: Site): Advice {
     'inspect',
     'Find out which site the clients have last written to. This one may have the newest data, as after a drill.',
   )
-  const rejoin = rejoining(site, 'If the partner site is production, make this site its standby cluster.')
-  const open = opening(
+  const rejoin = rejoinRemedy(site, 'If the partner site is production, make this site its standby cluster.')
+  const open = keepOpenRemedy(
     site,
     'If the promotion was only a drill, and no client has written or can write to the partner site',
   )
@@ -50,11 +51,11 @@ export function heldSiteAdvice(site: Site): Advice {
         'repair',
         'If the partner sends an error, remove its cause; the agents keep asking. If a login or certificate is refused, correct the passwords, the CA or pg_hba, and reload.',
       ),
-      rejoining(
+      rejoinRemedy(
         site,
         'Run matriarchctl list in the partner site. If it was promoted, rejoin it, which needs a working login.',
       ),
-      opening(site, 'Only if it is still a standby cluster'),
+      keepOpenRemedy(site, 'Only if it is still a standby cluster'),
     ],
   }
 }
@@ -67,6 +68,7 @@ export function closingSite(facts: ClusterFacts): Found | null {
   const { view, settings } = facts
   const report = leaderOf(facts)?.report.otherSite
   if (!report || settings.standbyCluster || settings.clusterSwap || isKeptOpen(view.config?.document ?? {})) return null
+  // `closure` is why a restart would close the site, or `null` if it would not. An older leader omits it, and then a lasting fault stands in for it.
   const { closure, fault } = report
   const isSuspect = fault?.isLasting && (fault.cause === 'unasked' || fault.cause === 'two_primaries')
   if (closure === null || (closure === undefined && !isSuspect)) return null
@@ -87,7 +89,10 @@ export function closingSite(facts: ClusterFacts): Found | null {
   }
 }
 
-/** A missing `partner_site` is only a note, because two sites that never had it must keep the exit code of `status`. */
+/**
+ * Warns that nothing would close this site, or else that a restart would. A missing `partner_site` is only a note, because two sites that never had
+ * it must keep the exit code of `status`.
+ */
 export function unguardedSite(facts: ClusterFacts): Found | null {
   const { view, settings, scope } = facts
   const document = view.config?.document ?? {}

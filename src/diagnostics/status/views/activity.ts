@@ -136,7 +136,7 @@ export function sessionWords({ state, forMs, waitsFor, blockedBy, transactionMs 
   return `${state} ${since}${open}`
 }
 
-/** Returns the command that terminates a session, but only if it is idle in a transaction and blocks others. */
+/** Returns the command that terminates a session, but only if it is idle in a transaction and blocks others (`below` counts them). */
 export function endCommand({ item: { pid, state }, below }: Placed<Session>): string | null {
   const isIdle = state.startsWith('idle in transaction')
   return below > 0 && isIdle ? `SELECT pg_terminate_backend(${pid})` : null

@@ -51,16 +51,16 @@ export async function askMembersUntil(
   if (members.length === 0) return []
   const answers: PeerStatus[] = []
   await withBudget(c.clock, Math.min(ANSWER_MS, c.settings.retryTimeoutMs), c.signal, async ({ deadline, signal }) => {
-    const given = new AbortController()
+    const cancellation = new AbortController()
     // The abort passes its reason on. A member that exceeds the time limit is thus logged as late, but a member whose answer is no longer
     // needed is not.
-    const end = (): void => given.abort(signal.reason)
+    const end = (): void => cancellation.abort(signal.reason)
     signal.addEventListener('abort', end, { once: true })
     let isDecided = false
     const ask = async (member: PeerAddress, decide: () => void): Promise<void> => {
-      const said = await c.peers.statuses([member], { deadline, signal: given.signal })
+      const statuses = await c.peers.statuses([member], { deadline, signal: cancellation.signal })
       if (isDecided) return
-      answers.push(...said)
+      answers.push(...statuses)
       isDecided = isEnough(answers)
       if (isDecided) decide()
     }
@@ -75,8 +75,8 @@ export async function askMembersUntil(
 }
 
 /**
- * Opens the connections for the election that follows a request, while the primary still takes writes. TCP and TLS take two round trips, and the
- * question only one. Nothing waits for these answers, and no decision uses them.
+ * Opens the connections for the election that follows a switchover or failover request, while the primary still takes writes. TCP and TLS take two
+ * round trips, and the question only one. Nothing waits for these answers, and no decision uses them.
  */
 export function connectForElection(c: Pick<Cycle, 'name' | 'view' | 'settings' | 'clock' | 'signal' | 'peers'>): void {
   if (!requestInForce(c) || leaderMember(c.view)?.data.state !== 'running') return

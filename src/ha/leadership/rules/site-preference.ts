@@ -1,3 +1,4 @@
+/* Breaks the tie in an election between members with the same WAL by their `site`, a label for a data centre or zone. */
 import { waitLimitMs } from '../../../cluster/reports/waits.ts'
 import { elapsedMs, type Instant, later } from '../../../cluster/time.ts'
 import type { OwnFacts } from '../facts/facts.ts'
@@ -27,6 +28,7 @@ export function siteRanks(
   return new Map(view.members.map(({ name, data }) => [name, rank(data.site)]))
 }
 
+/** The preference counts from the end of the wait for members that return after an outage, and otherwise from when the lock became free. */
 export function sitePreferenceBegin(
   facts: Pick<OwnFacts, 'view' | 'settings' | 'freeSince' | 'isFirstVacancy'>,
 ): Instant {

@@ -51,7 +51,7 @@ export interface SuccessionQuestion extends ClusterFacts {
   readonly requiredTimeline?: Timeline | null
   /** The member that asks could not be promoted. The lock must not go back to a member that has failed in the same way. */
   readonly isUnpromoted?: boolean
-  /** The members that are known to be away. The silence of any other member is a doubt. */
+  /** The members that are known to be away. The silence of any other member makes the outcome uncertain. */
   readonly absent?: readonly string[]
 }
 
@@ -70,16 +70,20 @@ export interface Succession {
   readonly considered: readonly Considered[]
 }
 
-/** @param heard the answers of the other members, as far as they have arrived */
-export function judgeSuccession(question: SuccessionQuestion, heard: readonly PeerStatus[]): Succession {
-  const found = judgeAnswers(question, heard)
-  const silent = found.writers.length > 0 ? [] : silentMembers(question, heard)
+/**
+ * Judges by the answers that have arrived. If no member could take writes by those, but one could with silent members assumed to be up to date, the
+ * result has a `doubt`.
+ * @param answers the answers of the other members
+ */
+export function judgeSuccession(question: SuccessionQuestion, answers: readonly PeerStatus[]): Succession {
+  const found = judgeAnswers(question, answers)
+  const silent = found.writers.length > 0 ? [] : silentMembers(question, answers)
   if (silent.length === 0) return found
   const { view } = question
-  const reached = heard.filter(isReachable)
+  const reached = answers.filter(isReachable)
   const lsn = walEnd(Math.max(1, view.status.lastLsn, question.requiredLsn ?? 0, ...reached.map((one) => one.lsn)))
-  const atBest = [...silent.map((member) => standbyAt(member, lsn, clusterTimeline(view.history))), ...reached]
-  if (judgeAnswers(question, atBest).writers.length === 0) return found
+  const optimistic = [...silent.map((member) => standbyAt(member, lsn, clusterTimeline(view.history))), ...reached]
+  if (judgeAnswers(question, optimistic).writers.length === 0) return found
   return { ...found, doubt: `the WAL position of ${silent.map(({ name }) => name).join(', ')} is not known` }
 }
 
@@ -88,31 +92,32 @@ const isReachable = (peer: PeerStatus): peer is Reachable => peer.kind === 'reac
 /** The members that report no position, although their servers may run or be about to. */
 function silentMembers(
   { view, name, absent = [] }: SuccessionQuestion,
-  heard: readonly PeerStatus[],
+  answers: readonly PeerStatus[],
 ): readonly Member[] {
   const isSettled = (peer: PeerStatus): boolean => isReachable(peer) || (peer.stopped === true && !peer.unproven)
   return view.members
     .filter((member) => member.name !== name && !absent.includes(member.name))
     .filter(({ data: { state } }) => state === 'running' || state === 'starting' || state === 'restarting')
-    .filter((member) => !heard.some((peer) => peer.name === member.name && isSettled(peer)))
+    .filter((member) => !answers.some((peer) => peer.name === member.name && isSettled(peer)))
 }
 
-function judgeAnswers(question: SuccessionQuestion, heard: readonly PeerStatus[]): Succession {
+/** Previews the election, keeps the candidates that have the required WAL, and then checks under which of them commits would resume. */
+function judgeAnswers(question: SuccessionQuestion, answers: readonly PeerStatus[]): Succession {
   const { view, settings, name, request, becomes, voters = null } = question
-  const prospects = previewSuccession({ view, settings, request }, name, heard, ownAnswer(question, heard))
+  const prospects = previewSuccession({ view, settings, request }, name, answers, ownAnswer(question, answers))
   const candidates = successorCandidates(question)
-  const judged = heard
+  const judged = answers
     .filter((answer) => candidates.some((member) => member.name === answer.name))
     .map((answer) => verdictOn(question, answer, prospects))
   const hasFailed = (member: string): boolean =>
     question.isUnpromoted === true &&
-    heard.some((peer) => peer.name === member && isReachable(peer) && peer.promotionFailed)
+    answers.some((peer) => peer.name === member && isReachable(peer) && peer.promotionFailed)
   // A planned stop sends the last WAL to every standby. Otherwise some member has to win with the positions as they are.
   const hasWinner = request !== null || prospects.some(({ verdict, yields }) => verdict === 'fit' && !yields)
   const successors = judged
     .filter(({ member, verdict }) => hasWinner && verdict === 'fit' && !hasFailed(member))
     .map(({ member }) => member)
-  const following = heard.filter((peer) => isReachable(peer) && !peer.replayWaits).map((peer) => peer.name)
+  const following = answers.filter((peer) => isReachable(peer) && !peer.replayWaits).map((peer) => peer.name)
   const standbysOf = (primary: string): readonly string[] =>
     previewStandbys(question, primary, becomes === 'standby' ? '' : name).filter(
       (one) => one === name || following.includes(one),
@@ -121,11 +126,11 @@ function judgeAnswers(question: SuccessionQuestion, heard: readonly PeerStatus[]
     { settings, leader: name, servers: [name], voters, successors, standbysOf },
     name,
   )
-  const notes = judged.flatMap(noteOn)
+  const notes = judged.flatMap(logLineFor)
   if (judged.length === 0) notes.push(warning(`${actionName(request)}: candidates list is empty`))
   if (leaders.length === 0 && request?.site !== undefined)
     notes.push(info(`No member in site ${request.site} can take over`))
-  const unfit = obstacle === 'no successor' ? judged.flatMap(noteOn).map(({ text }) => text) : []
+  const unfit = obstacle === 'no successor' ? judged.flatMap(logLineFor).map(({ text }) => text) : []
   const because = obstacle && `${obstacleText({ voters }, obstacle)}${unfit.length > 0 ? ` (${unfit.join('; ')})` : ''}`
   const estimate = prospects.find(({ unknown }) => unknown !== undefined)
   const doubt = estimate && obstacle !== 'no quorum' ? `${estimate.member} ${estimate.unknown}` : null
@@ -133,13 +138,14 @@ function judgeAnswers(question: SuccessionQuestion, heard: readonly PeerStatus[]
 }
 
 /** What the asking member will answer in the election. As a standby it has no WAL that its successor lacks, and does not compete. */
-function ownAnswer({ name, becomes }: SuccessionQuestion, heard: readonly PeerStatus[]): PeerStatus {
-  const [least] = heard.filter(isReachable).sort((a, b) => a.lsn - b.lsn)
+function ownAnswer({ name, becomes }: SuccessionQuestion, answers: readonly PeerStatus[]): PeerStatus {
+  const [least] = answers.filter(isReachable).sort((a, b) => a.lsn - b.lsn)
   if (becomes === 'standby' && least)
     return standbyAt({ name, data: { tags: { nofailover: true } } }, least.lsn, least.timeline)
   return { kind: 'unreachable', name, ...(becomes === 'lost' ? {} : { stopped: true }) }
 }
 
+/** The verdict on one candidate. Its own defect or missing WAL is the most specific reason, so it comes before the preview's verdict. */
 function verdictOn(question: SuccessionQuestion, answer: PeerStatus, prospects: readonly Prospect[]): Considered {
   const objection = inability(answer) ?? (isReachable(answer) ? missingWal(question, answer) : null)
   const prospect = prospects.find(({ member }) => member === answer.name)
@@ -160,14 +166,14 @@ function missingWal(question: SuccessionQuestion, answer: Reachable): MemberObje
   return lostBytes > 0 ? { rule: 'too-far-behind', lostBytes, neededLsn: requiredLsn } : null
 }
 
-/** Tools match these lines, except those about the timeline and the votes. */
-const UNFIT: Partial<Record<Considered['verdict'], string>> = {
+/** The log lines for a member that cannot take over. Outside tools match them, except those about the timeline and the votes. */
+const REJECTION_TEXTS: Partial<Record<Considered['verdict'], string>> = {
   ...Object.fromEntries(Object.entries(INABILITY_WORDS).map(([rule, words]) => [rule, `is ${words}`])),
   'too-far-behind': 'exceeds maximum replication lag',
   'old-timeline': 'has not reached the timeline of the cluster',
   'too-few-votes': 'would get too few votes',
 }
 
-function noteOn({ member, verdict }: Considered): readonly Note[] {
-  return verdict in UNFIT ? [info(`Member ${member} ${UNFIT[verdict]}`)] : []
+function logLineFor({ member, verdict }: Considered): readonly Note[] {
+  return verdict in REJECTION_TEXTS ? [info(`Member ${member} ${REJECTION_TEXTS[verdict]}`)] : []
 }

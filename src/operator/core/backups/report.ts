@@ -1,3 +1,6 @@
+/*
+ * The operator does not read a backup repository itself. This file parses the leader's report on it, and summarizes that for the cluster's status.
+ */
 import { isObject, type Json, type JsonObject } from '../../../cluster/text/json.ts'
 import { inOneLine } from '../../../cluster/text/values.ts'
 import { gapText, isoMoment, parseWindow, type RecoveryWindow } from '../../../cluster/wal/recovery-window.ts'
@@ -43,12 +46,12 @@ const REASON_MAX = 500
 /** Reads the answer to `GET /backups`. */
 export function parseReport(document: Json | undefined): ReportOutcome {
   if (valueAt(document, 'makes_backups') !== true) return { kind: 'unknown', reason: 'the leader is changing' }
-  const word = (from: Json | undefined, ...path: string[]): string => inOneLine(textAt(from, ...path), WORD_MAX)
+  const shortText = (from: Json | undefined, ...path: string[]): string => inOneLine(textAt(from, ...path), WORD_MAX)
   const failure = inOneLine(inManifestTerms(textAt(document, 'failure', 'reason')), REASON_MAX) || null
-  const readAt = word(document, 'asked_at')
+  const readAt = shortText(document, 'asked_at')
   if (readAt === '') return { kind: 'unknown', reason: failure ?? 'the leader has not read the repository yet' }
   const window = parseWindow(valueAt(document, 'recovery_window'))
-  const state = word(document, 'archiving', 'state')
+  const state = shortText(document, 'archiving', 'state')
   const own = listAt(document, 'backups').filter((one) => valueAt(one, 'is_inherited') !== true)
   const gap = window?.gaps.at(-1)
   return {
@@ -58,17 +61,17 @@ export function parseReport(document: Json | undefined): ReportOutcome {
     failure,
     // The state `working` counts only once a file is archived, because an archiver that hangs on its first file has that state too.
     archiving: state === 'working' && valueAt(document, 'archiving', 'last_archived_at') === null ? '' : state,
-    series: { id: word(document, 'series', 'id'), version: word(document, 'series', 'version') },
-    restorableFrom: word(document, 'restorable_from'),
+    series: { id: shortText(document, 'series', 'id'), version: shortText(document, 'series', 'version') },
+    restorableFrom: shortText(document, 'restorable_from'),
     gap: gap ? gapText(gap) : null,
     window: window?.unknown === null ? window : null,
     backups: own.map((one) => {
       const size = valueAt(one, 'size')
       return {
-        label: word(one, 'label'),
-        type: word(one, 'type'),
-        startedAt: word(one, 'started_at'),
-        finishedAt: word(one, 'finished_at'),
+        label: shortText(one, 'label'),
+        type: shortText(one, 'type'),
+        startedAt: shortText(one, 'started_at'),
+        finishedAt: shortText(one, 'finished_at'),
         bytes: typeof size === 'number' ? size : 0,
         hasErrors: valueAt(one, 'has_errors') === true,
       }

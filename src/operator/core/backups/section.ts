@@ -16,6 +16,7 @@ import type { BackupNeeds, ClusterSpec, Manifest, SecretKey } from '../manifest/
 import type { FieldReader } from '../manifest/reader.ts'
 import { namesPlace } from '../origin/place.ts'
 
+/** What one kind of storage (S3, GCS, Azure or a volume) adds to the pod. */
 interface Storage extends BackupNeeds {
   readonly variables: Readonly<Record<string, string | undefined>>
   /** This has the form of an entry of `spec.additionalVolumes`. */
@@ -31,30 +32,36 @@ export const BACKUP_FORMS = {
 } as const
 export const KEEP_FULL = { least: 1, usual: 5, most: 9999 } as const
 
-const SCHEDULE = 'daily 01:00'
+const DEFAULT_SCHEDULE = 'daily 01:00'
 const VOLUME = 'backup-repository'
-const FOLDER = '/backups'
+const REPOSITORY_FOLDER = '/backups'
 const FILES_FOLDER = '/etc/backup-repository'
 /** The image reads the files of this volume again when they change, and prefers them to the variables of the same names. */
-const KEYS = { name: 'backup-keys', mountPath: '/etc/backup-keys' } as const
-const NOTHING: Storage = { variables: {}, secrets: [], claim: null, volume: null }
+const KEYS_VOLUME = { name: 'backup-keys', mountPath: '/etc/backup-keys' } as const
+const NO_STORAGE: Storage = { variables: {}, secrets: [], claim: null, volume: null }
 
-function needed(part: FieldReader, key: string, form: RegExp, expected: string): string {
+function requiredText(part: FieldReader, key: string, form: RegExp, expected: string): string {
   if (!part.has(key)) part.complain(key, 'is missing')
   return part.text(key, form, expected) ?? ''
 }
 
+/** Reads a reference to a key of a Secret; the list is empty without that field. `variable` gets the value, and is `null` for a mounted file. */
 function secretKey(part: FieldReader, field: string, variable: string | null): readonly SecretKey[] {
   if (!part.has(field)) return []
   const reference = part.part(field)
-  const name = needed(reference, 'name', BACKUP_FORMS.name, 'the name of a Secret')
+  const name = requiredText(reference, 'name', BACKUP_FORMS.name, 'the name of a Secret')
   return [
-    { field: reference.path, name, key: needed(reference, 'key', BACKUP_FORMS.key, 'a key of that Secret'), variable },
+    {
+      field: reference.path,
+      name,
+      key: requiredText(reference, 'key', BACKUP_FORMS.key, 'a key of that Secret'),
+      variable,
+    },
   ]
 }
 
 const bucketOf = (part: FieldReader, key = 'bucket'): string =>
-  needed(part, key, BACKUP_FORMS.word, 'a name without a path or s3://')
+  requiredText(part, key, BACKUP_FORMS.word, 'a name without a path or s3://')
 
 /** Mounts one key of a Secret as a file, for a setting that the backup tool reads only from a file. */
 function withFile(storage: Storage, key: SecretKey | undefined, variable: string, file: string): Storage {
@@ -80,13 +87,13 @@ function readS3(s3: FieldReader, path: string): Storage {
     AWS_REGION: s3.text('region', BACKUP_FORMS.word, 'a region such as eu-central-1') ?? 'us-east-1',
     AWS_ENDPOINT: s3.text('endpoint', BACKUP_FORMS.endpoint, 'https://HOST or https://HOST:PORT'),
   }
-  return withFile({ ...NOTHING, variables, secrets }, secretKey(s3, 'ca', null)[0], 'WALG_S3_CA_CERT_FILE', 'ca.crt')
+  return withFile({ ...NO_STORAGE, variables, secrets }, secretKey(s3, 'ca', null)[0], 'WALG_S3_CA_CERT_FILE', 'ca.crt')
 }
 
 function readGcs(gcs: FieldReader, path: string): Storage {
   const variables = { WALG_GS_PREFIX: `gs://${bucketOf(gcs)}/${path}` }
   const [key] = secretKey(gcs, 'credentials', null)
-  return withFile({ ...NOTHING, variables }, key, 'GOOGLE_APPLICATION_CREDENTIALS', 'key.json')
+  return withFile({ ...NO_STORAGE, variables }, key, 'GOOGLE_APPLICATION_CREDENTIALS', 'key.json')
 }
 
 function readAzure(azure: FieldReader, path: string): Storage {
@@ -97,18 +104,18 @@ function readAzure(azure: FieldReader, path: string): Storage {
   if (secrets.length > 1) azure.complain('', 'has both accessKey and sasToken: expected at most one')
   const variables = {
     WALG_AZ_PREFIX: `azure://${bucketOf(azure, 'container')}/${path}`,
-    AZURE_STORAGE_ACCOUNT: needed(azure, 'account', BACKUP_FORMS.word, 'the name of a storage account'),
+    AZURE_STORAGE_ACCOUNT: requiredText(azure, 'account', BACKUP_FORMS.word, 'the name of a storage account'),
   }
-  return { ...NOTHING, variables, secrets }
+  return { ...NO_STORAGE, variables, secrets }
 }
 
 function readVolume(volume: FieldReader, path: string): Storage {
-  const claimName = needed(volume, 'claimName', BACKUP_FORMS.name, 'the name of a PersistentVolumeClaim')
+  const claimName = requiredText(volume, 'claimName', BACKUP_FORMS.name, 'the name of a PersistentVolumeClaim')
   return {
-    variables: { WALG_FILE_PREFIX: `${FOLDER}/${path}` },
+    variables: { WALG_FILE_PREFIX: `${REPOSITORY_FOLDER}/${path}` },
     secrets: [],
     claim: claimName,
-    volume: { name: VOLUME, mountPath: FOLDER, volumeSource: { persistentVolumeClaim: { claimName } } },
+    volume: { name: VOLUME, mountPath: REPOSITORY_FOLDER, volumeSource: { persistentVolumeClaim: { claimName } } },
   }
 }
 
@@ -117,29 +124,29 @@ export const STORAGE_FIELDS: readonly string[] = Object.keys(STORAGES)
 
 function readStorage(backup: FieldReader, tool: string): Storage {
   // WAL-G needs an archive for each major version.
-  const usual = `$(POD_NAMESPACE)/$(SCOPE)${tool === 'wal-g' ? '/{major}' : ''}`
-  const path = backup.text('path', BACKUP_FORMS.path, 'a path such as prod/$(SCOPE)') ?? usual
+  const defaultPath = `$(POD_NAMESPACE)/$(SCOPE)${tool === 'wal-g' ? '/{major}' : ''}`
+  const path = backup.text('path', BACKUP_FORMS.path, 'a path such as prod/$(SCOPE)') ?? defaultPath
   if (path.split('/').some((name) => ['', '.', '..'].includes(name)))
     backup.complain('path', `is ${shortForm(path)}: expected no / at either end, and no empty, . or .. part`)
   const named = Object.entries(STORAGES).flatMap(([key, read]) =>
     backup.has(key) ? [read(backup.part(key), path)] : [],
   )
   if (named.length !== 1) backup.complain('', `needs exactly one of ${STORAGE_FIELDS.join(', ')}`)
-  return named[0] ?? NOTHING
+  return named[0] ?? NO_STORAGE
 }
 
 /**
  * Refuses variables and volumes that collide with `spec.backup`. With any `WALG_..._PREFIX` or `PGBACKREST_REPO1_PATH` in `spec.env`, the image
  * would have to choose between two repositories. Variables that only tune the tool, such as `PGBACKREST_COMPRESS_TYPE`, may stay.
  */
-function refuseOtherWay(spec: FieldReader, { pod }: ClusterSpec, names: readonly string[], storage: Storage): void {
+function refuseConflicts(spec: FieldReader, { pod }: ClusterSpec, names: readonly string[], storage: Storage): void {
   for (const name of pod.env.map((entry) => textAt(entry, 'name')))
     if (namesPlace(name) || names.includes(name))
       spec.complain('env', `has ${name} beside spec.backup: configure backups in one of the two ways`)
   const path = textAt(storage.volume, 'mountPath')
-  const isInTheWay = (one: JsonObject): boolean =>
+  const collides = (one: JsonObject): boolean =>
     textAt(one, 'name') === VOLUME || textAt(one, 'mountPath').replace(/\/+$/, '') === path
-  if (storage.volume && pod.volumes.some(isInTheWay))
+  if (storage.volume && pod.volumes.some(collides))
     spec.complain('additionalVolumes', `uses the name ${VOLUME} or the path ${path} of spec.backup`)
 }
 
@@ -147,7 +154,7 @@ function refuseOtherWay(spec: FieldReader, { pod }: ClusterSpec, names: readonly
  * The schedule and `takeOver` go into the dynamic configuration, so that a change replaces no pod. The image applies `BACKUP_SCHEDULE` only to a
  * cluster without a schedule.
  */
-function withPlan(backup: FieldReader, tool: string, dynamic: JsonObject): JsonObject {
+function withBackupSchedule(backup: FieldReader, tool: string, dynamic: JsonObject): JsonObject {
   const [schedule, section] = [backup.text('schedule'), mapAt(dynamic, 'backup')]
   if (schedule !== undefined && parseSchedule(schedule) === null)
     backup.complain('schedule', `is ${shortForm(schedule)}: expected ${SCHEDULE_FORMS}`)
@@ -160,7 +167,7 @@ function withPlan(backup: FieldReader, tool: string, dynamic: JsonObject): JsonO
   if (isFromStandby && tool !== 'wal-g')
     backup.complain('fromStandby', "needs the tool wal-g: pgBackRest would have to read the primary's files too")
   const plan = {
-    full: schedule ?? SCHEDULE,
+    full: schedule ?? DEFAULT_SCHEDULE,
     ...(takeOver === undefined ? {} : { take_over: takeOver }),
     ...(isFromStandby ? { from_standby: true } : {}),
   }
@@ -187,8 +194,8 @@ export function withBackupSection(spec: FieldReader, read: ClusterSpec): Cluster
       variable === null ? [] : [{ name: variable, valueFrom: { secretKeyRef: { name, key } } }],
     ),
   ]
-  const dynamic = withPlan(backup, tool, read.patroni.dynamic)
-  refuseOtherWay(spec, read, ['BACKUP_SCHEDULE', ...env.map(({ name }) => name)], storage)
+  const dynamic = withBackupSchedule(backup, tool, read.patroni.dynamic)
+  refuseConflicts(spec, read, ['BACKUP_SCHEDULE', ...env.map(({ name }) => name)], storage)
   // An unknown key is an error. If it were only ignored, a misspelt `encryptionKey` would give backups in clear text.
   for (const path of backup.unread()) backup.complain(path.slice(backup.path.length + 1), 'is not a known field')
   return {
@@ -214,14 +221,16 @@ export function withKeysVolume(manifest: Manifest, image: string, before: JsonOb
   const [container] = listAt(before, 'spec', 'containers')
   const has = (list: string, name: string | null): boolean =>
     listAt(container, list).some((one) => textAt(one, 'name') === name)
-  const isOlder =
+  const wouldReplacePods =
     textAt(container, 'image') === image &&
     keys.every(({ variable }) => has('env', variable)) &&
-    !has('volumeMounts', KEYS.name)
-  const isTaken = pod.volumes.some(({ name, mountPath }) => name === KEYS.name || mountPath === KEYS.mountPath)
-  if (keys.length === 0 || isOlder || isTaken) return manifest
+    !has('volumeMounts', KEYS_VOLUME.name)
+  const isTaken = pod.volumes.some(
+    ({ name, mountPath }) => name === KEYS_VOLUME.name || mountPath === KEYS_VOLUME.mountPath,
+  )
+  if (keys.length === 0 || wouldReplacePods || isTaken) return manifest
   const sources = keys.map(({ name, key, variable }) => ({ secret: { name, items: [{ key, path: variable }] } }))
-  const volumes = [...pod.volumes, { ...KEYS, volumeSource: { projected: { sources } } }]
+  const volumes = [...pod.volumes, { ...KEYS_VOLUME, volumeSource: { projected: { sources } } }]
   return { ...manifest, spec: { ...manifest.spec, pod: { ...pod, volumes } } }
 }
 

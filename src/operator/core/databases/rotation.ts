@@ -1,6 +1,8 @@
 /*
- * Scheduled password rotation. `in place` gives the user a new password, and the old one stops working at once. `new login` creates a role named
- * `USER` plus the date that acts as the user, so that clients with the previous Secret can still log in.
+ * Scheduled password rotation, which has two methods. `in place` gives the user a new password, and the old one stops working at once. `new login`
+ * creates a role named `USER` plus the date that acts as the user, so that clients with the previous Secret can still log in.
+ *
+ * A `Provision` is a pair of statements: `make` runs only if the query `isThere` returns no row.
  */
 import { quoteIdentifier, quoteLiteral } from '../../../cluster/text/sql.ts'
 import type { ClusterSpec, RotationWay } from '../manifest/manifest.ts'

@@ -13,11 +13,11 @@ export function otherStore(pods: readonly JsonObject[], settings: Settings): str
     const variables = listAt(listAt(pod, 'spec', 'containers')[0], 'env')
     const has = (variable: string): boolean =>
       variables.some((one) => textAt(one, 'name') === variable && textAt(one, 'value') !== '')
-    const [isHere, usesMaps] = [has('DCS_ENABLE_KUBERNETES_API'), has('KUBERNETES_USE_CONFIGMAPS')]
-    if (!isHere && has('ETCD_HOST'))
+    const [usesKubernetes, usesConfigMaps] = [has('DCS_ENABLE_KUBERNETES_API'), has('KUBERNETES_USE_CONFIGMAPS')]
+    if (!usesKubernetes && has('ETCD_HOST'))
       return `pod ${name} keeps its lock in etcd: this operator needs Kubernetes as the DCS`
-    if (isHere && usesMaps !== settings.kubernetes_use_configmaps)
-      return `the setting kubernetes_use_configmaps is ${!usesMaps}: expected ${usesMaps}, since pod ${name} keeps its lock in ${usesMaps ? 'ConfigMaps' : 'Endpoints'}`
+    if (usesKubernetes && usesConfigMaps !== settings.kubernetes_use_configmaps)
+      return `the setting kubernetes_use_configmaps is ${!usesConfigMaps}: expected ${usesConfigMaps}, since pod ${name} keeps its lock in ${usesConfigMaps ? 'ConfigMaps' : 'Endpoints'}`
   }
   return null
 }

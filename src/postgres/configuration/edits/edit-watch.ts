@@ -28,6 +28,7 @@ type Parts = Pick<Context, 'config' | 'log' | 'problems'> & {
 export class EditWatch {
   readonly #parts: Parts
   readonly #managed: ManagedFiles
+  /** `bootstrap.dcs` and `bootstrap.pg_hba` as they were when the agent started. A later edit of them has no effect either. */
   readonly #atStart: Pick<EditFacts, 'firstBootstrap' | 'firstRules'>
   /** The edited lines that the agent's writes have removed, by path. The DBA acknowledges them by deleting the `.replaced` file. */
   readonly #dropped = new Map<string, readonly FileLine[]>()
@@ -38,7 +39,8 @@ export class EditWatch {
    * edit.
    */
   #postmasterAtLastWrite: string | null = null
-  #seen: ({ readonly loadedAt: string } & Pick<EditFacts, 'live' | 'altered' | 'included'>) | null = null
+  /** What the server had loaded at its last reload: its settings, the lines of postgresql.auto.conf, and those of the included files. */
+  #loaded: ({ readonly loadedAt: string } & Pick<EditFacts, 'live' | 'altered' | 'included'>) | null = null
   /** The inputs of the last report, which is built again only if one of them has changed. */
   #reportedFor: readonly unknown[] = []
 
@@ -58,7 +60,7 @@ export class EditWatch {
     this.#postmasterAtLastWrite = null
   }
 
-  /** Notes the edits that `write` takes out of postgresql.conf and postgresql.auto.conf. */
+  /** Runs `write`, and records the edits that it removes from postgresql.conf and postgresql.auto.conf. */
   async during(config: Config, write: () => Promise<string>): Promise<string> {
     const [main, auto] = [mainFilePath(config), autoConfPath(config)]
     const [mainBefore, autoBefore] = await Promise.all([readText(main), readText(auto)])
@@ -97,7 +99,7 @@ export class EditWatch {
     this.#dropped.set(path, [...(this.#dropped.get(path) ?? []).filter(({ name }) => !settings.has(name)), ...lines])
   }
 
-  /** @param loadedAt when the server last read its files */
+  /** Reports the edits that have no effect. @param loadedAt when the server last read its files */
   async check(
     loadedAt: string,
     wanted: Pick<EditFacts, 'recoveryConf' | 'written'>,
@@ -106,12 +108,12 @@ export class EditWatch {
     const { log, problems } = this.#parts
     const config = this.#parts.config()
     for (const path of this.#dropped.keys()) if (!(await exists(`${path}.replaced`))) this.#dropped.delete(path)
-    if (this.#seen?.loadedAt !== loadedAt) await this.#readLoadedFiles(loadedAt, config, signal)
-    const inputs = [this.#seen, config, wanted.written, this.#dropped.size]
-    if (!this.#seen || inputs.every((one, i) => one === this.#reportedFor[i])) return
+    if (this.#loaded?.loadedAt !== loadedAt) await this.#readLoadedFiles(loadedAt, config, signal)
+    const inputs = [this.#loaded, config, wanted.written, this.#dropped.size]
+    if (!this.#loaded || inputs.every((one, i) => one === this.#reportedFor[i])) return
     this.#reportedFor = inputs
     const dropped = [...this.#dropped.values()].flat()
-    const text = idleEditsText({ ...this.#seen, ...wanted, config, dropped, ...this.#atStart })
+    const text = idleEditsText({ ...this.#loaded, ...wanted, config, dropped, ...this.#atStart })
     if (text !== null && text !== problems.ignoredSettings) log.warning(text)
     problems.ignoredSettings = text
   }
@@ -127,11 +129,11 @@ export class EditWatch {
       value: textColumn(row, 'setting'),
       file: basename(textColumn(row, 'sourcefile')),
     }))
-    const isAltered = ({ file }: FileLine): boolean => file === 'postgresql.auto.conf'
+    const isByAlterSystem = ({ file }: FileLine): boolean => file === 'postgresql.auto.conf'
     const keyOf = ({ name, value }: FileLine): string => `${name}=${value}`
-    const others = lines.filter((line) => !isAltered(line))
+    const others = lines.filter((line) => !isByAlterSystem(line))
     const original = (this.#original ??= new Set(others.map(keyOf)))
     const included = others.map((line) => ({ ...line, isNew: !original.has(keyOf(line)) }))
-    this.#seen = { loadedAt, live, altered: lines.filter(isAltered), included }
+    this.#loaded = { loadedAt, live, altered: lines.filter(isByAlterSystem), included }
   }
 }

@@ -1,3 +1,4 @@
+/* The agent rewrites postgresql.conf and the access files, but a DBA may have edited them. These functions find such edits. */
 import { ENFORCED_PARAMETERS } from '../../../config/enforced-parameters.ts'
 import { isRecoverySetting } from '../../core/recovery-names.ts'
 import { HEADER, settingsIn } from '../files/layout.ts'
@@ -29,6 +30,7 @@ export function addedSettings(text: string | null): ReadonlyMap<string, string> 
     if (name === undefined) return !line.startsWith('include')
     const isAtEnd = isRecoverySetting(name) || (/^(hba|ident|hosts)_file$/.test(name) && name < last)
     if (name < last && !isAtEnd) return true
+    // `~` sorts after every name, so any later ordinary setting counts as added.
     last = isAtEnd ? '~' : name
     return false
   })

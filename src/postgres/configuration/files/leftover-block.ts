@@ -3,10 +3,10 @@ import { join } from 'node:path'
 import { readText, replaceFile } from '../../files.ts'
 
 /** This file in the data directory names the access file into which release 5.1 has put its rules that reject clients. */
-const NOTE = 'matriarch.gate'
+const MARKER_FILE = 'matriarch.gate'
 const BLOCK = /^# BEGIN Matriarch: no clients until the synchronous standbys have the WAL\.[^]*?^# END Matriarch\n/m
 /** The user's file need not be UTF-8, and every byte of it has to stay. */
-const BYTES = 'latin1'
+const BYTE_ENCODING = 'latin1'
 
 /**
  * Removes the rules by which release 5.1 kept clients out of a new primary. They are left by an agent that was upgraded while
@@ -14,14 +14,14 @@ const BYTES = 'latin1'
  * @returns whether a running server must reload
  */
 export async function removeLeftoverBlock(dataDir: string, hbaPath: string): Promise<boolean> {
-  const noted = await readText(join(dataDir, NOTE))
-  let isChanged = noted !== null
-  for (const path of new Set([noted ?? hbaPath, hbaPath])) {
-    const text = await readFile(path, BYTES).catch(() => '')
+  const markedPath = await readText(join(dataDir, MARKER_FILE))
+  let isChanged = markedPath !== null
+  for (const path of new Set([markedPath ?? hbaPath, hbaPath])) {
+    const text = await readFile(path, BYTE_ENCODING).catch(() => '')
     if (!BLOCK.test(text)) continue
-    await replaceFile(path, Buffer.from(text.replace(BLOCK, ''), BYTES), (await stat(path)).mode & 0o777)
+    await replaceFile(path, Buffer.from(text.replace(BLOCK, ''), BYTE_ENCODING), (await stat(path)).mode & 0o777)
     isChanged = true
   }
-  if (noted !== null) await rm(join(dataDir, NOTE))
+  if (markedPath !== null) await rm(join(dataDir, MARKER_FILE))
   return isChanged
 }

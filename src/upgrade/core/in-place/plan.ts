@@ -31,15 +31,15 @@ export function planInPlace(view: ClusterView, settings: ClusterSettings, keep: 
   const reason = obstacleOf(view, settings)
   if (reason !== null) return { kind: 'refused', reason }
   const replicas = view.members.filter(({ name }) => name !== leader)
-  const fit = replicas
+  const eligible = replicas
     .filter(({ data }) => data.replicationState === 'streaming' && !isNofailover(data.tags))
     .map(({ name }) => name)
     .sort()
-  if (keep !== null && !fit.includes(keep)) {
-    const expected = `a replica that streams and may lead (${fit.join(', ') || 'there is none'})`
+  if (keep !== null && !eligible.includes(keep)) {
+    const expected = `a replica that streams and may lead (${eligible.join(', ') || 'there is none'})`
     return { kind: 'refused', reason: `--keep ${keep}: expected ${expected}` }
   }
-  const kept = keep ?? fit.at(-1) ?? null
+  const kept = keep ?? eligible.at(-1) ?? null
   if (kept === null && replicas.length > 0)
     return { kind: 'refused', reason: 'No replica can be the way back: one has to stream, without the tag nofailover' }
   return { kind: 'planned', leader, kept, copied: replicas.map(({ name }) => name).filter((name) => name !== kept) }
@@ -54,8 +54,8 @@ function obstacleOf({ members, config }: ClusterView, settings: ClusterSettings)
   const older = members.filter(({ data }) => isVersionBelow(data.agentVersion, SUSPENDS_STRICT_MODE))
   if (settings.synchronousModeStrict && older.length > 0)
     return `With synchronous_mode_strict each commit would wait until a replica is reinitialized. Switch it off for the upgrade, or update the agents that cannot suspend it: ${older.map(({ name }) => name).join(', ')}`
-  const beside = config?.document['upgrade'] ?? null
-  if (beside !== null && (parseUpgradePointer(beside)?.finishedAt ?? null) === null)
+  const logicalUpgrade = config?.document['upgrade'] ?? null
+  if (logicalUpgrade !== null && (parseUpgradePointer(logicalUpgrade)?.finishedAt ?? null) === null)
     return 'This cluster is part of another upgrade: see matriarchctl upgrade status'
   return null
 }
