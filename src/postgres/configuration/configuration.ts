@@ -10,7 +10,7 @@ import type { WriteReason } from '../core/hands-off.ts'
 import { isRecoverySetting } from '../core/recovery-names.ts'
 import { humanForm } from '../core/setting-values.ts'
 import { type LiveSetting, strongestAction, type Verdict } from '../core/settings-plan.ts'
-import { inheritsSyncNames, mayCommitAlone } from '../core/sync-names.ts'
+import { inheritsSyncNames, mayCommitAlone, type SyncNamesFacts } from '../core/sync-names.ts'
 import { errorText, exists, isSameFile } from '../files.ts'
 import { Refusals } from './checks/refusals.ts'
 import type { ConfigurationFiles, RunningParts } from './configuration-files.ts'
@@ -47,6 +47,9 @@ export class Configuration implements ServerConfiguration {
   /** Whether `adopt` has ended. Its own queries are observations too, and must not start the work of `observed`. */
   #isAdopted = false
   #inRecoveryAt: Instant | null = null
+  /** A cycle passes the same observation to `observed` many times. These are the last ones for which two of its checks have read the disk. */
+  #versionCheckedFor: Observation | null = null
+  #placeholderCheckedFor: { readonly seen: Observation; readonly facts: SyncNamesFacts } | null = null
 
   constructor(parts: RunningParts) {
     this.#parts = parts
@@ -186,28 +189,42 @@ export class Configuration implements ServerConfiguration {
   /** Called with each observation of the cycle. It takes a postponed step, and finds what ALTER SYSTEM or another program has changed. */
   async observed(seen: Observation, until: AbortSignal): Promise<void> {
     if (!this.#isAdopted) return
-    const { log, server } = this.#parts
+    const { server } = this.#parts
     const { postmasterStartTime, configurationLoadedAt: loadedAt = null, inRecovery } = seen
     if (inRecovery) this.#inRecoveryAt = seen.at
     if (await this.isInManualRecovery()) return this.#postponeForRecovery()
     this.#commitRelease.notice(seen)
     if (this.#isInFailover()) return
-    this.#files.installed
-      .refresh(this.#parts.sql.heartbeat.serverVersion, server.watchSignal)
-      .catch((error: unknown) => log.warning(`The installed version of PostgreSQL is unknown: ${errorText(error)}`))
+    this.#checkInstalledVersion(seen)
     // The server has left recovery, but the cycle has yet to note the new role, on which the configuration depends.
     if (this.#state.postponed && !inRecovery && server.role === 'replica') return
     if (this.#state.postponed?.step === 'join') await this.#resumePostponed(until)
     if (!this.#state.customBootstrap) await this.#files.lastGood.record(postmasterStartTime, until)
     await this.#overrides.check(loadedAt, until)
     await this.#resumePostponed(until)
-    if (!this.#state.postponed && inRecovery === (server.role === 'replica')) await this.#updatePlaceholder(until)
+    if (!this.#state.postponed && inRecovery === (server.role === 'replica')) await this.#checkPlaceholder(seen, until)
     if (!this.#state.postponed) await this.#drift.check(seen, this.#recovery.isKeptInPause, until)
     await this.#noticeReload(loadedAt, until)
     const { edits, inForce } = this.#files
     const { phase, isReadElsewhere, written } = this.#state
     if (phase.name === 'managed' && !isReadElsewhere && loadedAt !== null)
       await edits.check(loadedAt, { recoveryConf: inForce.recoveryConf, written }, until)
+  }
+
+  #checkInstalledVersion(seen: Observation): void {
+    const { log, server, sql } = this.#parts
+    if (seen === this.#versionCheckedFor) return
+    this.#versionCheckedFor = seen
+    this.#files.installed
+      .refresh(sql.heartbeat.serverVersion, server.watchSignal)
+      .catch((error: unknown) => log.warning(`The installed version of PostgreSQL is unknown: ${errorText(error)}`))
+  }
+
+  /** Compares the placeholder's file with what it should hold, once for each observation, and again if the cycle changes what it should hold. */
+  async #checkPlaceholder(seen: Observation, signal: AbortSignal): Promise<void> {
+    const [last, facts] = [this.#placeholderCheckedFor, this.#files.syncFacts()]
+    if (seen === last?.seen && isDeepStrictEqual(facts, last.facts)) return
+    if (await this.#updatePlaceholder(signal)) this.#placeholderCheckedFor = { seen, facts }
   }
 
   /**
@@ -225,18 +242,20 @@ export class Configuration implements ServerConfiguration {
   /**
    * Sets or clears the placeholder in a standby's `synchronous_standby_names`, and changes no other parameter. The placeholder is a name that no
    * standby has, so that commits wait from the first moment of a promotion. In a pause postgresql.conf stays as it is.
+   * @returns whether the files were checked and needed no change
    */
-  async #updatePlaceholder(signal: AbortSignal): Promise<void> {
+  async #updatePlaceholder(signal: AbortSignal): Promise<boolean> {
     const { files, log, server } = this.#parts
-    if (this.#state.customBootstrap || server.state !== 'running') return
+    if (this.#state.customBootstrap || server.state !== 'running') return false
     try {
       const isOutdated = await files.standbyNames.isIncludeOutdated(files.syncFacts())
       if (isOutdated && (await files.scopeOf('repair')) !== 'nothing') await files.writeServerConfiguration(signal)
-      else if (!(await files.managed.inTurn(() => files.standbyNames.update(files.syncFacts())))) return
+      else if (!(await files.managed.inTurn(() => files.standbyNames.update(files.syncFacts())))) return true
       server.reload()
     } catch (error) {
       log.error(`Failed to update the placeholder in ${SYNC_NAMES}: ${errorText(error)}`)
     }
+    return false
   }
 
   /** Takes the postponed step once the server accepts connections. It is dropped if another postmaster runs by now. */

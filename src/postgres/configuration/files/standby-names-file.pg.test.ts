@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { execFile } from 'node:child_process'
-import { appendFile, readFile, rm } from 'node:fs/promises'
+import { appendFile, readFile, rm, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { after, before, beforeEach, test } from 'node:test'
 import { promisify } from 'node:util'
@@ -14,6 +14,7 @@ import { Herd, hasReplayed, until } from '../../../../test/support/pair.ts'
 import { leaveRoot } from '../../../../test/support/postgres.ts'
 import { STRICT_PLACEHOLDER } from '../../../cluster/connections/standby-names.ts'
 import type { JsonObject } from '../../../cluster/text/json.ts'
+import { systemClock } from '../../../system/clock.ts'
 
 const LIMIT_MS = 30_000
 const ON = { synchronous_mode: true }
@@ -132,6 +133,29 @@ test('a standby has the placeholder in strict mode but not during a pause, so it
   standby.close()
   await tool('pg_ctl', 'promote', '-D', standby.dataDir)
   assert.equal(await commit(standby), 'acknowledged')
+})
+
+test('the file with the placeholder is read once in a cycle, and again if a pause begins in that cycle', async () => {
+  const standby = await standbyWith(STRICT)
+  await shows(standby, STRICT_PLACEHOLDER)
+  const file = join(standby.dataDir, 'matriarch.standby.conf')
+  const hasPlaceholder = async (): Promise<boolean> => (await readFile(file, 'utf8')).includes(STRICT_PLACEHOLDER)
+  const cycle = async (): Promise<void> => {
+    standby.sql.forgetObservation()
+    await standby.sql.observe(never)
+  }
+  await writeFile(file, '')
+  await until(() => cycle().then(hasPlaceholder), 'a cycle has repaired the file', LIMIT_MS)
+  // The checks rest for a moment after the reload that follows a repair.
+  await systemClock.sleep(400, never)
+
+  await cycle()
+  await writeFile(file, '')
+  await standby.sql.observe(never)
+  assert.equal(await readFile(file, 'utf8'), '')
+  standby.change({ dynamic: { ...STRICT, pause: true } })
+  await standby.sql.observe(never)
+  assert.equal(await readFile(file, 'utf8'), "synchronous_standby_names = ''\n")
 })
 
 test('if a busy checkpointer has not read that a pause removed the placeholder, commits after a promotion by hand wait only until it is free', async () => {
