@@ -1,7 +1,9 @@
 import assert from 'node:assert/strict'
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
-import { readdirSync, readlinkSync } from 'node:fs'
+import { existsSync, mkdirSync, mkdtempSync, readdirSync, readlinkSync, rmSync, symlinkSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
 import { test } from 'node:test'
 import { processStat } from './process-table.ts'
 import { WatchedProcess } from './watched-process.ts'
@@ -51,4 +53,34 @@ test('a living process still counts as alive if its stat file cannot be kept ope
   const own = processStat(process.pid)
   assert.ok(own)
   assert.ok(new WatchedProcess(own, '/nowhere').isAlive())
+})
+
+test('a watched process shows each child that it starts later, and none after that child has ended', async () => {
+  const child = spawn('sh', ['-c', 'echo; read a; (echo; read b); echo; read c'], { stdio: ['pipe', 'pipe', 'ignore'] })
+  await once(child.stdout, 'data')
+  const shell = processStat(child.pid ?? 0)
+  assert.ok(shell)
+  const watched = new WatchedProcess(shell)
+  const seen = [watched.mayHaveChildren()]
+  while (seen.length < 3) {
+    child.stdin.write('\n')
+    await once(child.stdout, 'data')
+    seen.push(watched.mayHaveChildren())
+  }
+  watched.close()
+  child.stdin.end()
+  const hasList = existsSync(`/proc/${process.pid}/task/${process.pid}/children`)
+  assert.deepEqual(seen, [!hasList, true, !hasList])
+})
+
+test('on a kernel without lists of children, a watched process may always have some', (t) => {
+  const own = processStat(process.pid)
+  assert.ok(own)
+  const root = mkdtempSync(join(tmpdir(), 'matriarch-proc-'))
+  t.after(() => rmSync(root, { recursive: true }))
+  mkdirSync(join(root, `${own.pid}`))
+  symlinkSync(`/proc/${own.pid}/stat`, join(root, `${own.pid}/stat`))
+  const watched = new WatchedProcess(own, root)
+  assert.deepEqual([kept(), watched.mayHaveChildren()], [1, true])
+  watched.close()
 })

@@ -12,10 +12,13 @@ const LINE_BYTES = 1200
 export class WatchedProcess {
   readonly #one: ProcessIdentity
   readonly #line = Buffer.alloc(LINE_BYTES)
+  readonly #childrenPath: string
   #file: number | null = null
+  #children: number | null = null
 
   constructor(one: ProcessIdentity, root = '/proc') {
     this.#one = one
+    this.#childrenPath = `${root}/${one.pid}/task/${one.pid}/children`
     try {
       this.#file = openSync(`${root}/${one.pid}/stat`, 'r')
     } catch {
@@ -30,9 +33,21 @@ export class WatchedProcess {
     return !isDead({ state: now[now.lastIndexOf(')') + 2] ?? '?' })
   }
 
+  /** `false` only if the kernel lists no child of this single-threaded process. Some kernels have no such list. */
+  mayHaveChildren(): boolean {
+    if (this.#file === null) return true
+    try {
+      this.#children ??= openSync(this.#childrenPath, 'r')
+      return readSync(this.#children, this.#line, 0, LINE_BYTES, 0) > 0
+    } catch {
+      return true
+    }
+  }
+
   close(): void {
-    if (this.#file !== null) closeSync(this.#file)
+    for (const file of [this.#file, this.#children]) if (file !== null) closeSync(file)
     this.#file = null
+    this.#children = null
   }
 
   #read(): string | null {

@@ -22,6 +22,11 @@ export interface Patience {
 /** The initial state: the archive is in use, and none of its time limit is spent. */
 export const FULL_PATIENCE: Patience = { waitedMs: 0, quietMs: 0, vainSkips: 0, skip: null }
 
+/** Whether no call of restore_command counts against the archive. */
+export function isFull({ waitedMs, vainSkips, skip }: Patience): boolean {
+  return waitedMs === 0 && vainSkips === 0 && skip === null
+}
+
 export interface RestoreSample {
   /** The time since the previous sample. */
   readonly elapsedMs: number

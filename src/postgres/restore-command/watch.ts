@@ -8,10 +8,19 @@ import type { SqlSessions } from '../connection/sql-sessions.ts'
 import type { Context } from '../context.ts'
 import type { LocalDataDirectory } from '../data-directory.ts'
 import { errorText, exists } from '../files.ts'
-import { isSameProcessAlive, type ProcessIdentity } from '../processes/process-table.ts'
+import type { ProcessIdentity } from '../processes/process-table.ts'
+import { WatchedProcess } from '../processes/watched-process.ts'
 import type { WatchedServer } from '../processes/watched-server.ts'
 import { endCall, isRetrying, programOf, type RestoreCall, restoreCall, segmentOf, startupProcess } from './calls.ts'
-import { FULL_PATIENCE, limitMs, type Patience, patienceAfter, type RestoreSample, SKIP_MS } from './patience.ts'
+import {
+  FULL_PATIENCE,
+  isFull,
+  limitMs,
+  type Patience,
+  patienceAfter,
+  type RestoreSample,
+  SKIP_MS,
+} from './patience.ts'
 import { SKIP_FILE } from './wrapper.ts'
 
 export interface RestoreWatchParts extends Pick<Context, 'settings' | 'clock' | 'log' | 'problems'> {
@@ -33,6 +42,7 @@ const REPORT_FOR_MS = 60_000
 /** What is known of one startup process. */
 interface Recovery {
   readonly startup: ProcessIdentity
+  readonly watched: WatchedProcess
   readonly skipFile: string
   patience: Patience
   at: Instant
@@ -68,12 +78,13 @@ export class RestoreWatch {
   }
 
   async run(need: () => ArchiveNeed, signal: AbortSignal): Promise<void> {
+    const { clock } = this.#parts
     this.#clusterNeed = need
     while (!signal.aborted) {
       await this.look(signal)
       const { waitedMs, skip } = this.#recovery?.patience ?? FULL_PATIENCE
       const idleMs = this.#recovery === null && this.#parts.server.role === 'primary' ? PRIMARY_MS : IDLE_MS
-      await this.#parts.clock.sleep(waitedMs > 0 || skip ? BUSY_MS : idleMs, signal)
+      await clock.sleep(waitedMs > 0 || skip ? BUSY_MS : idleMs, signal)
     }
     await this.#forget().catch(() => undefined)
   }
@@ -95,6 +106,11 @@ export class RestoreWatch {
     if (elapsedMs(this.#reportedAt, clock.now()) >= REPORT_FOR_MS) problems.report('restore_hangs', null)
     const recovery = await this.#current()
     if (!recovery) return
+    // This is the state of a standby that streams, in which a sample would change nothing.
+    if (recovery.last === null && isFull(recovery.patience) && !recovery.watched.mayHaveChildren()) {
+      recovery.at = clock.now()
+      return
+    }
     const call = restoreCall(recovery.startup)
     const sample = await this.#sample(recovery, call, signal)
     const before = recovery.patience
@@ -113,7 +129,7 @@ export class RestoreWatch {
 
   async #current(): Promise<Recovery | null> {
     const { server, dataDirectory, clock } = this.#parts
-    if (this.#recovery && isSameProcessAlive(this.#recovery.startup)) return this.#recovery
+    if (this.#recovery?.watched.isAlive()) return this.#recovery
     await this.#forget()
     const postmaster = server.role === 'primary' ? null : server.current()
     const startup = postmaster && startupProcess(postmaster)
@@ -123,13 +139,15 @@ export class RestoreWatch {
       if (name.startsWith(SKIP_FILE)) await rm(join(dataDirectory.path, name), { force: true })
     const skipFile = join(dataDirectory.path, `${SKIP_FILE}${startup.pid}`)
     const unseen = { segment: null, failingPid: null, last: null }
-    this.#recovery = { startup, skipFile, patience: FULL_PATIENCE, at: clock.now(), ...unseen }
+    const watched = new WatchedProcess(startup)
+    this.#recovery = { startup, watched, skipFile, patience: FULL_PATIENCE, at: clock.now(), ...unseen }
     return this.#recovery
   }
 
   async #forget(): Promise<void> {
     const recovery = this.#recovery
     this.#recovery = null
+    recovery?.watched.close()
     if (recovery?.patience.skip) await rm(recovery.skipFile, { force: true })
   }
 
