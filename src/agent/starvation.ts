@@ -1,7 +1,7 @@
 import { elapsedMs, type Instant, LONG_AGO, later } from '../cluster/time.ts'
 import type { Clock } from '../ports/clock.ts'
 import type { Log } from '../ports/log.ts'
-import { type Read, readKernelFile } from '../system/memory.ts'
+import { keepingOpen, type Read } from '../system/memory.ts'
 
 const TICK_MS = 1000
 const KEPT_MS = 120_000
@@ -15,7 +15,11 @@ const QUIET_MS = 60_000
  * the agent could not run. The kernel counts the main thread's waits for a CPU, however short. A late timer shows the long waits of other
  * kinds, such as for code that was paged out.
  */
-export function withStarvation(clock: Clock, log: Pick<Log, 'warning'>, read: Read = readKernelFile): Required<Clock> {
+export function withStarvation(
+  clock: Clock,
+  log: Pick<Log, 'warning'>,
+  read: Read = keepingOpen(),
+): Clock & Required<Pick<Clock, 'starvedMs'>> {
   const queuedMs = (): number => Number(read('/proc/self/schedstat')?.split(' ')[1]) / 1e6
   let last = { at: clock.now(), queuedMs: queuedMs() }
   const delays: { readonly endedAt: Instant; readonly ms: number }[] = []
@@ -29,7 +33,8 @@ export function withStarvation(clock: Clock, log: Pick<Log, 'warning'>, read: Re
     })
     while (delays[0] && elapsedMs(delays[0].endedAt, now.at) > KEPT_MS) delays.shift()
     last = now
-    return delays.reduce((sum, { endedAt, ms }) => sum + Math.max(0, Math.min(ms, elapsedMs(since, endedAt))), 0)
+    const recent = delays.slice(delays.findLastIndex(({ endedAt }) => endedAt <= since) + 1)
+    return recent.reduce((sum, { endedAt, ms }) => sum + Math.max(0, Math.min(ms, elapsedMs(since, endedAt))), 0)
   }
 
   let tickedAt = last.at

@@ -10,6 +10,8 @@ export interface Clock {
   starvedMs?(since: Instant): number
   /** Resolves after `ms`, or as soon as the signal aborts; never rejects. */
   sleep(ms: number, signal: AbortSignal): Promise<void>
+  /** See `nextTick`. Only the real clock has it. */
+  tick?(periodMs: number, signal: AbortSignal): Promise<void>
   /** A signal that aborts at `deadline`, or as soon as `parent` does. Call `done` to free its timer. */
   deadline(deadline: Instant, parent?: AbortSignal): { readonly signal: AbortSignal; readonly done: () => void }
 }
@@ -54,6 +56,14 @@ export function withBudget<T>(
   return within(clock, budget, (limited) => work({ ...budget, signal: limited }))
 }
 
+/**
+ * The pause of a loop that runs for as long as the agent. It is a sleep that may end early, so that such loops share their wake-ups. For that,
+ * their periods should divide each other.
+ */
+export function nextTick(clock: Pick<Clock, 'sleep' | 'tick'>, periodMs: number, signal: AbortSignal): Promise<void> {
+  return clock.tick?.(periodMs, signal) ?? clock.sleep(periodMs, signal)
+}
+
 /** Resolves when the signal aborts. Callers race it against work that ignores the signal. */
 export function aborted(signal: AbortSignal): Promise<null> {
   return new Promise((resolve) => {
@@ -68,7 +78,8 @@ export async function inTime<T>(clock: Clock, limitMs: number, answer: Promise<T
   try {
     return await Promise.race([answer, clock.sleep(limitMs, answered.signal).then(() => null)])
   } finally {
-    answered.abort()
+    // Without a reason, each call would create an exception with its stack trace.
+    answered.abort('answered')
   }
 }
 

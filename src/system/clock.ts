@@ -2,15 +2,19 @@ import { setMaxListeners } from 'node:events'
 import { performance } from 'node:perf_hooks'
 import type { Instant } from '../cluster/time.ts'
 import type { Clock } from '../ports/clock.ts'
+import { Ticks } from './ticks.ts'
 
 /** Node's timers count in a signed 32-bit number; a longer delay would fire at once. */
 const LONGEST_TIMER_MS = 2 ** 31 - 1
+
+const ticks = new Ticks()
 
 /** The real clock: monotonic time by `performance.now`, timers of the event loop. */
 export const systemClock: Clock = {
   now: () => performance.now() as Instant,
   wallMs: () => Date.now(),
   sleep,
+  tick: (periodMs, signal) => ticks.next(periodMs, signal),
   deadline,
 }
 

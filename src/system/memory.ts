@@ -2,7 +2,7 @@
  * Reads the memory limits of the cgroups (v1 or v2) around this process. In a container or a systemd unit, the host's total says little about the
  * memory that can be used.
  */
-import { readFileSync } from 'node:fs'
+import { openSync, readFileSync, readSync } from 'node:fs'
 import { totalmem } from 'node:os'
 
 /** Reads a file of /proc or /sys; `null`: this kernel does not have it. */
@@ -13,6 +13,21 @@ export function readKernelFile(path: string): string | null {
     return readFileSync(path, 'utf8')
   } catch {
     return null
+  }
+}
+
+/** For files of one short line that are read every second. They stay open, so that each read is one system call. */
+export function keepingOpen(): Read {
+  const files = new Map<string, number>()
+  const line = Buffer.alloc(256)
+  return (path) => {
+    try {
+      const file = files.get(path) ?? openSync(path, 'r')
+      files.set(path, file)
+      return line.toString('latin1', 0, readSync(file, line, 0, line.length, 0))
+    } catch {
+      return null
+    }
   }
 }
 

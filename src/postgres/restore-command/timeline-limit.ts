@@ -18,7 +18,7 @@ import { elapsedMs, type Instant, LONG_AGO } from '../../cluster/time.ts'
 import { controlTimeline, historyFileName, type Timeline } from '../../cluster/wal/timeline.ts'
 import { historyFiles, walFolder } from '../../pg-tools/history-files.ts'
 import type { ClusterTimelines } from '../../ports/archive-watch.ts'
-import { withBudget } from '../../ports/clock.ts'
+import { nextTick, withBudget } from '../../ports/clock.ts'
 import { valueOf } from '../configuration/wanted/parameters.ts'
 import type { LocalDataDirectory } from '../data-directory.ts'
 import { dataDirectoryModes, errorText, exists, readText, updateFile } from '../files.ts'
@@ -74,7 +74,7 @@ export class TimelineLimit {
       }
       // A primary without restore_command has no limit file to maintain, and `beforeStart` writes one when it is demoted.
       const isIdle = server.role === 'primary' && !this.#command
-      await clock.sleep(isIdle ? Math.max(TICK_MS, settings().loopWaitMs) : TICK_MS, signal)
+      await nextTick(clock, isIdle ? Math.max(TICK_MS, settings().loopWaitMs) : TICK_MS, signal)
     }
   }
 

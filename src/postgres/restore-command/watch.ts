@@ -3,7 +3,7 @@ import { join } from 'node:path'
 import { elapsedMs, type Instant, LONG_AGO } from '../../cluster/time.ts'
 import { walFolder } from '../../pg-tools/history-files.ts'
 import type { ArchiveNeed } from '../../ports/archive-watch.ts'
-import { withBudget } from '../../ports/clock.ts'
+import { nextTick, withBudget } from '../../ports/clock.ts'
 import type { SqlSessions } from '../connection/sql-sessions.ts'
 import type { Context } from '../context.ts'
 import type { LocalDataDirectory } from '../data-directory.ts'
@@ -84,7 +84,7 @@ export class RestoreWatch {
       await this.look(signal)
       const { waitedMs, skip } = this.#recovery?.patience ?? FULL_PATIENCE
       const idleMs = this.#recovery === null && this.#parts.server.role === 'primary' ? PRIMARY_MS : IDLE_MS
-      await clock.sleep(waitedMs > 0 || skip ? BUSY_MS : idleMs, signal)
+      await (waitedMs > 0 || skip ? clock.sleep(BUSY_MS, signal) : nextTick(clock, idleMs, signal))
     }
     await this.#forget().catch(() => undefined)
   }

@@ -1,4 +1,4 @@
-import type { Clock } from '../../ports/clock.ts'
+import { type Clock, nextTick } from '../../ports/clock.ts'
 import type { Log } from '../../ports/log.ts'
 import type { Message, NodeId, Restored } from '../core/types.ts'
 import { Replica } from '../replica/replica.ts'
@@ -123,7 +123,7 @@ export class Driver {
     const { clock } = this.#deps
     const { signal } = this.#end
     while (!signal.aborted && this.#failure === null) {
-      await clock.sleep(TIMING.tickMs, signal)
+      await nextTick(clock, TIMING.tickMs, signal)
       if (this.#isSuspended()) continue
       // `#isWorking` is true during a tick only if a write is under way, because the disk is all that the work loop awaits.
       for (const message of this.replica.tick(this.#isWorking)) this.#send(message)

@@ -11,7 +11,7 @@
  */
 import { type Json, type JsonObject, parseJson } from '../../cluster/text/json.ts'
 import { elapsedMs, type Instant } from '../../cluster/time.ts'
-import { type Budget, type Clock, withBudget } from '../../ports/clock.ts'
+import { type Budget, type Clock, nextTick, withBudget } from '../../ports/clock.ts'
 import type { Log } from '../../ports/log.ts'
 import { isMember } from '../core/membership.ts'
 import type { Message, MessageKind } from '../core/types.ts'
@@ -140,7 +140,7 @@ export class Succession {
       }
       await this.#store()
       host?.dismiss(this.dismissal)
-      await clock.sleep(ASK_EVERY_MS, signal)
+      await nextTick(clock, ASK_EVERY_MS, signal)
     }
   }
 
