@@ -34,9 +34,11 @@ function parseBytes(bytes: Uint8Array, mode: BodyMode): ParsedBody {
 }
 
 /** A byte-order mark is not stripped, so a body that begins with one is refused as invalid JSON. */
+const UTF8 = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true })
+
 function decodeUtf8(bytes: Uint8Array): string | undefined {
   try {
-    return new TextDecoder('utf-8', { fatal: true, ignoreBOM: true }).decode(bytes)
+    return UTF8.decode(bytes)
   } catch {
     return undefined
   }

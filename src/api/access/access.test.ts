@@ -168,7 +168,8 @@ describe('4 which members allowlist_include_members admits depends on the route:
       const denied = await denial(guard, { address: from, hasCertificate: false }, undefined, {
         config: restConfig({ allowlist: list, allowlistIncludeMembers: includeMembers }),
         allowlist: made,
-        status: statusOf({ view: noView ? null : MEMBERS, failsafeTopology: { n7: 'http://10.0.0.7:8008/patroni' } }),
+        status: () =>
+          statusOf({ view: noView ? null : MEMBERS, failsafeTopology: { n7: 'http://10.0.0.7:8008/patroni' } }),
       })
       assert.equal(denied === null, may)
     })
@@ -177,7 +178,7 @@ describe('4 which members allowlist_include_members admits depends on the route:
     const world = (certfile: string | null, verifyClient: 'none' | 'optional' | 'required') => ({
       config: restConfig({ certfile, verifyClient }),
       allowlist: new Allowlist(names({}), new ManualClock(), keptLog()),
-      status: statusOf(),
+      status: () => statusOf(),
     })
     const asked = (...args: Parameters<typeof world>) =>
       denial(V, { address: 'x', hasCertificate: false }, undefined, world(...args))

@@ -23,7 +23,7 @@ export async function denial(
   world: {
     readonly config: RestapiConfig
     readonly allowlist: Allowlist
-    readonly status: MemberStatus
+    readonly status: () => MemberStatus
     /** Returns the members' REST addresses by name, as last read from the DCS. */
     readonly knownMembers?: () => Readonly<Record<string, string>> | undefined
     /** The route also accepts the credentials of `restapi.routers`. */
@@ -45,7 +45,7 @@ export async function denial(
 
 /** Lists the hosts by which this member and the others are reached. */
 export function knownHosts({ connectAddress }: RestapiConfig, status: MemberStatus): string[] {
-  return [hostOf(`http://${connectAddress}`) ?? [], memberHosts('members-of-view', status)].flat()
+  return [hostOf(`http://${connectAddress}`) ?? [], memberHosts('members-of-view', () => status)].flat()
 }
 
 /** Tells whether the client's address is checked. For a primary's failsafe request it is checked only if `restapi.allowlist` is set. */
@@ -60,13 +60,13 @@ function isFiltered(guard: Route['guard'], config: RestapiConfig, allowlist: All
  */
 function memberHosts(
   guard: Route['guard'],
-  status: MemberStatus,
+  status: () => MemberStatus,
   known: Readonly<Record<string, string>> = {},
 ): string[] {
   const urls =
     guard === 'members-of-view'
-      ? (status.view?.members ?? []).map((member) => member.data.apiUrl)
-      : Object.values(guard === 'last-known-members' ? known : topologyUrls(status))
+      ? (status().view?.members ?? []).map((member) => member.data.apiUrl)
+      : Object.values(guard === 'last-known-members' ? known : topologyUrls(status()))
   return urls.flatMap((url) => (typeof url === 'string' ? [hostOf(url) ?? []].flat() : []))
 }
 

@@ -103,10 +103,11 @@ function callHandler<Control extends ReadingControl>(
   target: Target,
 ): ApiResponse | Promise<ApiResponse> {
   const { method = '' } = message
-  const status = service.control.status()
+  // The heartbeats of fast failover come several times a second, and neither their access control nor their handler needs the status.
+  const status = route.guard === 'last-known-members' ? null : service.control.status()
   const call = new LiveCall(service, status, response)
   if (route.guard === null) return route.handler({ method, ...target, body: NO_BODY }, call)
-  return accessRefusal(message, route, status, service).then(async (refusal) => {
+  return accessRefusal(message, route, () => call.status, service).then(async (refusal) => {
     if (refusal) return refusal
     // The journal records who has asked for a change. Requests of routers, and routes with another guard such as the failsafe calls, are left out.
     if (method !== 'GET' && route.guard === 'members-of-view' && !route.isForRouters)
@@ -136,11 +137,11 @@ function purposeOf({ segment, query }: Target): { readonly for?: RestartPurpose 
 async function accessRefusal(
   message: IncomingMessage,
   route: Omit<Route, 'handler'>,
-  status: MemberStatus,
+  status: () => MemberStatus,
   service: Service<ReadingControl>,
 ) {
   const { config, allowlist } = service
-  if (isFromForeignPage(message.headers, () => knownHosts(config, status)))
+  if (isFromForeignPage(message.headers, () => knownHosts(config, status())))
     return text(403, 'this was sent by a web page of another site, which may not do it')
   const { authorization } = message.headers
   const world = {
@@ -192,6 +193,11 @@ async function readBody(
   if (!readsBody || !announcesBody(message)) return NO_BODY
   if (Number(message.headers['content-length'] ?? 0) > BODY_BYTES_MAX) return { kind: 'too-large' }
   const chunks: Buffer[] = []
+  // A small body, such as a heartbeat's, has arrived with its headers, and needs no iterator.
+  if (message.complete && message.readableLength <= BODY_BYTES_MAX) {
+    for (let chunk: unknown = message.read(); chunk !== null; chunk = message.read()) chunks.push(chunk as Buffer)
+    return { kind: 'bytes', bytes: Buffer.concat(chunks) }
+  }
   let size = 0
   try {
     // Leaving the loop must not close the connection, because the answer still has to go out on it.

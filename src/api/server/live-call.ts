@@ -18,15 +18,21 @@ export interface Wire {
  * disconnects is created on first use, because most handlers never read it.
  */
 export class LiveCall<Control extends ReadingControl> implements Call<Control> {
-  readonly status: MemberStatus
+  #status: MemberStatus | null
   readonly #service: Service<Control>
   readonly #wire: Wire
   #abort: AbortController | null = null
 
-  constructor(service: Service<Control>, status: MemberStatus, wire: Wire) {
-    this.status = status
+  /** @param status `null`: it is taken when it is first read */
+  constructor(service: Service<Control>, status: MemberStatus | null, wire: Wire) {
+    this.#status = status
     this.#service = service
     this.#wire = wire
+  }
+
+  get status(): MemberStatus {
+    this.#status ??= this.#service.control.status()
+    return this.#status
   }
 
   get control(): Control {
