@@ -1,5 +1,5 @@
 import { randomBytes } from 'node:crypto'
-import { type Budget, pollUntil, withBudget } from '../../ports/clock.ts'
+import { type Budget, nextTick, pollUntil, withBudget } from '../../ports/clock.ts'
 import type { RaftGroup } from '../../ports/insight.ts'
 import { Session } from '../client/session.ts'
 import { type Message, type NodeId } from '../core/types.ts'
@@ -537,7 +537,7 @@ export class RaftNode implements KeyAccess {
       this.#mesh.keep([...new Set(known)].filter((address) => address !== this.#options.selfAddress))
       this.#mesh.look()
       this.#deps.onOutsiders?.(this.outsiders)
-      await this.#deps.clock.sleep(CHECK_EVERY_MS, signal)
+      await nextTick(this.#deps.clock, CHECK_EVERY_MS, signal)
     }
   }
 }
