@@ -19,13 +19,13 @@ export const systemClock: Clock = {
 }
 
 /** Lifts the listener limit. A cycle asks all members at once under one signal, and above ten listeners Node.js would warn of a leak. */
-function shared(signal: AbortSignal): void {
+function liftListenerLimit(signal: AbortSignal): void {
   setMaxListeners(0, signal)
 }
 
 function sleep(ms: number, signal: AbortSignal): Promise<void> {
   if (signal.aborted || ms <= 0) return Promise.resolve()
-  shared(signal)
+  liftListenerLimit(signal)
   return new Promise((resolve) => {
     const end = (): void => {
       signal.removeEventListener('abort', cancel)
@@ -44,8 +44,8 @@ function sleep(ms: number, signal: AbortSignal): Promise<void> {
 function deadline(at: Instant, parent?: AbortSignal): { readonly signal: AbortSignal; readonly done: () => void } {
   const controller = new AbortController()
   const { signal } = controller
-  shared(signal)
-  if (parent) shared(parent)
+  liftListenerLimit(signal)
+  if (parent) liftListenerLimit(parent)
   const end = (reason: unknown): void => {
     done()
     controller.abort(reason)

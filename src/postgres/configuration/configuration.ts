@@ -26,12 +26,16 @@ import { RecoveryCheck } from './server/recovery-check.ts'
 import type { ConfigurationState } from './state.ts'
 import { type Parameters, valueOf } from './wanted/parameters.ts'
 
-const RELOAD_SERIES_MS = 300
+const FAILOVER_RELOAD_WINDOW_MS = 300
 
 /**
- * Applies the configuration to PostgreSQL's files and, if it runs, to the server (spec configuration.md 7.4). A change can arrive while the server
- * starts, is being restored, or still has the files of an earlier agent. The change is then postponed (phase.ts), and `observed` applies it once the
- * server answers. Two steps can be postponed: `apply` applies a change, and `join` reads the settings of a server that this agent has not started.
+ * Applies the configuration to PostgreSQL's files and, if it runs, to the server (spec configuration.md 7.4). It also sets
+ * `synchronous_standby_names`, and tracks the settings that wait for a restart.
+ * A change can arrive while the server starts, is being restored, or still has the files of an earlier agent. The change is then postponed
+ * (phase.ts), and `observed` applies it once the server answers. Two steps can be postponed: `apply` applies a change, and `join` takes over the
+ * settings of a running server that this agent has not started.
+ * Each write has a reason, such as a `change` that was asked for or a `repair` of a difference, by which `scopeOf` decides whether a pause allows it.
+ * `isReadElsewhere` means that the server was started with another `config_file` than the agent's.
  */
 export class Configuration implements ServerConfiguration {
   readonly #parts: RunningParts
@@ -46,7 +50,7 @@ export class Configuration implements ServerConfiguration {
   #pendingRestartAskedFor: string | null = null
   /** Whether `adopt` has ended. Its own queries are observations too, and must not start the work of `observed`. */
   #isAdopted = false
-  #inRecoveryAt: Instant | null = null
+  #lastInRecoveryAt: Instant | null = null
   /** A cycle passes the same observation to `observed` many times. These are the last ones for which two of its checks have read the disk. */
   #versionCheckedFor: Observation | null = null
   #placeholderCheckedFor: { readonly seen: Observation; readonly facts: SyncNamesFacts } | null = null
@@ -161,7 +165,7 @@ export class Configuration implements ServerConfiguration {
   async applyAfterBootstrap(signal: AbortSignal): Promise<boolean> {
     const { clock, files, server, sql } = this.#parts
     await files.endCustomBootstrap()
-    const live = await this.#askSettings(signal)
+    const live = await this.#queryLiveSettings(signal)
     const verdicts = (await files.plan(signal)).filter(({ name }) => !isRecoverySetting(name))
     await files.writeServerConfiguration(signal)
     const before = await configurationLoadedAt(sql, signal)
@@ -187,28 +191,28 @@ export class Configuration implements ServerConfiguration {
   }
 
   /** Called with each observation of the cycle. It takes a postponed step, and finds what ALTER SYSTEM or another program has changed. */
-  async observed(seen: Observation, until: AbortSignal): Promise<void> {
+  async observed(seen: Observation, signal: AbortSignal): Promise<void> {
     if (!this.#isAdopted) return
     const { server } = this.#parts
     const { postmasterStartTime, configurationLoadedAt: loadedAt = null, inRecovery } = seen
-    if (inRecovery) this.#inRecoveryAt = seen.at
+    if (inRecovery) this.#lastInRecoveryAt = seen.at
     if (await this.isInManualRecovery()) return this.#postponeForRecovery()
     this.#commitRelease.notice(seen)
     if (this.#isInFailover()) return
     this.#checkInstalledVersion(seen)
-    // The server has left recovery, but the cycle has yet to note the new role, on which the configuration depends.
+    // The server has left recovery, but the cycle has yet to record the new role, on which the configuration depends.
     if (this.#state.postponed && !inRecovery && server.role === 'replica') return
-    if (this.#state.postponed?.step === 'join') await this.#resumePostponed(until)
-    if (!this.#state.customBootstrap) await this.#files.lastGood.record(postmasterStartTime, until)
-    await this.#overrides.check(loadedAt, until)
-    await this.#resumePostponed(until)
-    if (!this.#state.postponed && inRecovery === (server.role === 'replica')) await this.#checkPlaceholder(seen, until)
-    if (!this.#state.postponed) await this.#drift.check(seen, this.#recovery.isKeptInPause, until)
-    await this.#noticeReload(loadedAt, until)
+    if (this.#state.postponed?.step === 'join') await this.#resumePostponed(signal)
+    if (!this.#state.customBootstrap) await this.#files.lastGood.record(postmasterStartTime, signal)
+    await this.#overrides.check(loadedAt, signal)
+    await this.#resumePostponed(signal)
+    if (!this.#state.postponed && inRecovery === (server.role === 'replica')) await this.#checkPlaceholder(seen, signal)
+    if (!this.#state.postponed) await this.#drift.check(seen, this.#recovery.isKeptInPause, signal)
+    await this.#checkPendingAfterReload(loadedAt, signal)
     const { edits, inForce } = this.#files
     const { phase, isReadElsewhere, written } = this.#state
     if (phase.name === 'managed' && !isReadElsewhere && loadedAt !== null)
-      await edits.check(loadedAt, { recoveryConf: inForce.recoveryConf, written }, until)
+      await edits.check(loadedAt, { recoveryConf: inForce.recoveryConf, written }, signal)
   }
 
   #checkInstalledVersion(seen: Observation): void {
@@ -266,7 +270,7 @@ export class Configuration implements ServerConfiguration {
     this.#state.advance({ kind: 'step resumed' })
     if (postponed.server !== server.identity) return
     try {
-      await (postponed.step === 'join' ? this.#joinRunning(signal) : this.apply({ force: false }, signal))
+      await (postponed.step === 'join' ? this.#adoptRunningSettings(signal) : this.apply({ force: false }, signal))
     } catch (error) {
       log.error(`The configuration of the running server could not be taken over: ${errorText(error)}`)
     }
@@ -278,16 +282,17 @@ export class Configuration implements ServerConfiguration {
    */
   #isInFailover(): boolean {
     const { clock, server } = this.#parts
-    const isRecent = (at: Instant | null): boolean => at !== null && elapsedMs(at, clock.now()) < RELOAD_SERIES_MS
-    return isRecent(server.reloadedAt) && isRecent(this.#inRecoveryAt)
+    const isRecent = (at: Instant | null): boolean =>
+      at !== null && elapsedMs(at, clock.now()) < FAILOVER_RELOAD_WINDOW_MS
+    return isRecent(server.reloadedAt) && isRecent(this.#lastInRecoveryAt)
   }
 
   /** Adopts the settings of a server that this agent has not started, so that its first write of postgresql.conf loses none of them. */
-  async #joinRunning(signal: AbortSignal): Promise<void> {
+  async #adoptRunningSettings(signal: AbortSignal): Promise<void> {
     const files = this.#files
     const { log, server } = this.#parts
     const ownFile = mainFilePath(files.config())
-    const live = await this.#askSettings(signal)
+    const live = await this.#queryLiveSettings(signal)
     if (!live) {
       log.error('The running server does not report its parameters; its configuration is left as it is for now')
       this.#postpone('join')
@@ -318,7 +323,7 @@ export class Configuration implements ServerConfiguration {
    * Asks for pending restarts after any reload, because the agent does not otherwise learn of ALTER SYSTEM or of changes in included files.
    * @param loadedAt when the server last read its files
    */
-  async #noticeReload(loadedAt: string | null, signal: AbortSignal): Promise<void> {
+  async #checkPendingAfterReload(loadedAt: string | null, signal: AbortSignal): Promise<void> {
     if (loadedAt === null || loadedAt === this.#pendingRestartAskedFor) return
     if (this.#parts.server.state !== 'running' || this.#state.customBootstrap) return
     const asked = await this.#askPendingRestart(signal)
@@ -368,7 +373,7 @@ export class Configuration implements ServerConfiguration {
     const { log } = this.#parts
     await this.#updatePlaceholder(signal)
     await this.#refusals.leaveOutLibraries(signal)
-    const live = await this.#askSettings(signal)
+    const live = await this.#queryLiveSettings(signal)
     if (!live && this.#mustInheritSyncNames()) {
       log.warning('The configuration was not applied: the server does not report for which standbys it waits')
       return
@@ -384,7 +389,7 @@ export class Configuration implements ServerConfiguration {
     const settingsChanged = differs && (await files.scopeOf(isRepair ? 'repair' : 'change')) !== 'nothing'
     if (settingsChanged || force) await files.writeServerConfiguration(signal)
     const accessChanged = await files.writeAccess({ keepsEdits: !force })
-    if (settingsChanged || accessChanged || force) return this.#reloadAndAsk(expected, signal)
+    if (settingsChanged || accessChanged || force) return this.#reloadAndCheckPending(expected, signal)
     log.info('PostgreSQL already has this configuration, and needs no reload.')
     const pending = await this.#askPendingRestart(signal)
     if (pending) this.#state.notePendingRestart(pending)
@@ -392,7 +397,7 @@ export class Configuration implements ServerConfiguration {
   }
 
   /** Reloads and asks the server what still waits for a restart. */
-  async #reloadAndAsk(expected: PendingRestart, signal: AbortSignal): Promise<void> {
+  async #reloadAndCheckPending(expected: PendingRestart, signal: AbortSignal): Promise<void> {
     const { clock, log, sql } = this.#parts
     log.info('The agent tells PostgreSQL to reload its configuration files.')
     const before = await configurationLoadedAt(sql, signal)
@@ -418,7 +423,7 @@ export class Configuration implements ServerConfiguration {
       )
   }
 
-  async #askSettings(signal: AbortSignal): Promise<LiveSettings | null> {
+  async #queryLiveSettings(signal: AbortSignal): Promise<LiveSettings | null> {
     const { files, sql } = this.#parts
     const live = await liveSettings(sql, mainFilePath(files.config()), null, signal)
     if (live) this.#state.noteLive(live)

@@ -44,23 +44,24 @@ export class TimelineLimit {
   /**
    * The cluster's timelines according to the DCS. `any`: every timeline may be followed, as in a standby cluster. `unknown`: the DCS cannot be read.
    */
-  #cluster: () => ClusterTimelines = () => 'unknown'
+  #clusterTimelines: () => ClusterTimelines = () => 'unknown'
   /** The cluster's timeline, once it is known that PostgreSQL can get its history file. */
-  #available: Timeline | null = null
+  #timelineWithHistory: Timeline | null = null
   /** The timeline of a restored backup. The limit is never lower, because the backup needs that history file whatever the DCS says. */
-  #ofBackup = 0
+  #backupTimeline = 0
   #writing: Promise<void> = Promise.resolve()
   #failure: string | null = null
   /** The postmaster for which `MEMBER_LINK` was made. */
-  #linked: string | null = null
+  #linkedPostmaster: string | null = null
 
   constructor(parts: LimitParts) {
     this.#parts = parts
   }
 
+  /** Keeps the limit file up to date while the server runs: when the cluster's timelines change, and otherwise once per `loop_wait`. */
   async run(cluster: () => ClusterTimelines, signal: AbortSignal): Promise<void> {
     const { clock, server, settings } = this.#parts
-    this.#cluster = cluster
+    this.#clusterTimelines = cluster
     let last: { readonly facts: string; readonly at: Instant } = { facts: '', at: LONG_AGO }
     while (!signal.aborted) {
       const facts = JSON.stringify(cluster())
@@ -68,12 +69,12 @@ export class TimelineLimit {
       const isUp = server.state === 'running' || server.state === 'starting'
       if (isUp && (await this.applyToRunningServer()) && isDue) {
         last = { facts, at: clock.now() }
-        await this.#findHistory(signal)
-          .then(() => this.#write())
+        await this.#checkHistoryFile(signal)
+          .then(() => this.#writeLimitFile())
           .catch((error: unknown) => this.#logOnce(error))
       }
       // A primary without restore_command has no limit file to maintain, and `beforeStart` writes one when it is demoted.
-      const isIdle = server.role === 'primary' && !this.#command
+      const isIdle = server.role === 'primary' && !this.#restoreCommand
       await nextTick(clock, isIdle ? Math.max(TICK_MS, settings().loopWaitMs) : TICK_MS, signal)
     }
   }
@@ -88,8 +89,8 @@ export class TimelineLimit {
     const { server, settings, dataDirectory } = this.#parts
     const postmaster = server.current()
     if (!postmaster) return false
-    if (postmaster.isLaunchedHere || this.#linked === identityText(postmaster)) return true
-    const isManaged = this.#cluster() !== 'unknown' && !settings().paused
+    if (postmaster.isLaunchedHere || this.#linkedPostmaster === identityText(postmaster)) return true
+    const isManaged = this.#clusterTimelines() !== 'unknown' && !settings().paused
     const isOfEarlierAgent = argumentsOf(postmaster.pid).some((word) => word.startsWith('--cluster_name='))
     if (!isManaged && !isOfEarlierAgent) return false
     if (!(await exists(join(dataDirectory.path, 'standby.signal')))) return server.role === 'primary'
@@ -99,13 +100,17 @@ export class TimelineLimit {
       await link(join(dataDirectory.path, 'postmaster.pid'), staged)
       // If both names are already links to the same file, rename() does nothing, so the staged name has to be removed.
       await rename(staged, path).then(() => rm(staged, { force: true }))
-      this.#linked = identityText(postmaster)
+      this.#linkedPostmaster = identityText(postmaster)
     } catch (error) {
       this.#logOnce(error)
     }
     return true
   }
 
+  /**
+   * Before a standby starts, writes the limit file and renames the files of higher timelines in `pg_wal`, which PostgreSQL would read without the
+   * wrapper.
+   */
   async beforeStart(signal: AbortSignal): Promise<void> {
     await this.#prepare(signal).catch((error: unknown) => this.#logOnce(error))
   }
@@ -114,11 +119,11 @@ export class TimelineLimit {
     const { clock, dataDirectory, log, server, settings } = this.#parts
     if (server.isAlive() || !(await dataDirectory.hasRecoverySignal())) return
     const backup = (await dataDirectory.hasBackupLabel()) ? await dataDirectory.controlData(signal) : null
-    this.#ofBackup = controlTimeline(backup)
-    this.#available = null
+    this.#backupTimeline = controlTimeline(backup)
+    this.#timelineWithHistory = null
     const limitMs = backup ? null : settings().restoreCommandTimeoutMs || null
-    await withBudget(clock, limitMs, signal, (budget) => this.#findHistory(budget.signal))
-    await this.#write()
+    await withBudget(clock, limitMs, signal, (budget) => this.#checkHistoryFile(budget.signal))
+    await this.#writeLimitFile()
     await forgetPassedTimelines(dataDirectory.path)
     const limit = await this.#limit()
     const wal = walFolder(dataDirectory.path)
@@ -128,7 +133,7 @@ export class TimelineLimit {
       log.warning(`${name} is not a timeline of this cluster: its files in pg_wal now end in .foreign`)
   }
 
-  get #command(): string | undefined {
+  get #restoreCommand(): string | undefined {
     return valueOf(this.#parts.files.inForce.recoveryConf, 'restore_command')
   }
 
@@ -138,33 +143,36 @@ export class TimelineLimit {
    * Suppose that the cluster went from timeline 3 to 5, because a restored copy had already archived 4. PostgreSQL tries the IDs upwards, and follows
    * the last one whose history file it finds. With a limit of 5 but no history file for 5, it would follow the copy's timeline 4.
    */
-  async #findHistory(signal: AbortSignal): Promise<void> {
-    const cluster = this.#cluster()
-    if (typeof cluster === 'string' || cluster.current === this.#available) return
-    const [command, name] = [this.#command, historyFileName(cluster.current)]
+  async #checkHistoryFile(signal: AbortSignal): Promise<void> {
+    const cluster = this.#clusterTimelines()
+    if (typeof cluster === 'string' || cluster.current === this.#timelineWithHistory) return
+    const [command, name] = [this.#restoreCommand, historyFileName(cluster.current)]
     const isAvailable =
       cluster.current <= cluster.parent + 1 ||
       (await exists(join(walFolder(this.#parts.dataDirectory.path), name))) ||
       (command && (await fetchFromArchive(this.#parts, { command, name }, exists, signal)).kind === 'delivered')
-    if (isAvailable) this.#available = cluster.current
+    if (isAvailable) this.#timelineWithHistory = cluster.current
   }
 
   async #limit(): Promise<number | null> {
     const written = Number(await readText(join(this.#parts.dataDirectory.path, LIMIT_FILE))) || null
-    const cluster = this.#cluster()
+    const cluster = this.#clusterTimelines()
     if (cluster === 'unknown') return written
     if (cluster === 'any') return NO_LIMIT
     // The DCS has an older timeline than these data, because the DCS or the data were restored, or this was a standby cluster. Any later timeline
     // may hold commits, so there is no limit.
-    if (!cluster.hasPrimary && Math.max(written ?? 0, this.#ofBackup) > cluster.current) return NO_LIMIT
-    return Math.max(this.#ofBackup, cluster.current === this.#available ? cluster.current : cluster.parent)
+    if (!cluster.hasPrimary && Math.max(written ?? 0, this.#backupTimeline) > cluster.current) return NO_LIMIT
+    return Math.max(
+      this.#backupTimeline,
+      cluster.current === this.#timelineWithHistory ? cluster.current : cluster.parent,
+    )
   }
 
-  #write(): Promise<void> {
+  #writeLimitFile(): Promise<void> {
     const { path } = this.#parts.dataDirectory
     this.#writing = this.#writing
       .then(async () => {
-        const limit = this.#command ? await this.#limit() : null
+        const limit = this.#restoreCommand ? await this.#limit() : null
         if (limit === null || !(await exists(join(path, 'pg_wal')))) return
         await updateFile(join(path, LIMIT_FILE), `${limit}\n`, (await dataDirectoryModes(path)).file)
       })

@@ -40,20 +40,23 @@ const REPORT_AFTER_MS = 10_000
 const REPORT_FOR_MS = 60_000
 
 /** What is known of one startup process. */
-interface Recovery {
+interface StartupState {
   readonly startup: ProcessIdentity
   readonly watched: WatchedProcess
   readonly skipFile: string
+  /** How long the calls have delivered nothing, and whether the archive is being skipped. */
   patience: Patience
+  /** The time of the last sample. */
   at: Instant
+  /** The segment that the startup process replayed at the last sample. It is read only while the archive is skipped. */
   segment: string | null
   /** The last call whose command had an exit code above 125. */
   failingPid: number | null
-  /** The last call of restore_command that was seen, the time since which it has delivered nothing, and the state of its files at that look. */
-  last: { readonly call: RestoreCall; readonly since: Instant; readonly fetched: Fetched } | null
+  /** The last call of restore_command that was seen, the time since which it has delivered nothing, and the state of its files at that sample. */
+  last: { readonly call: RestoreCall; readonly since: Instant; readonly fetched: FetchProgress } | null
 }
 
-interface Fetched {
+interface FetchProgress {
   /** The size of the file that the command writes. */
   readonly bytes: number
   /** The inode of the segment in `pg_wal`, which changes when PostgreSQL replaces it with the fetched one. */
@@ -61,15 +64,16 @@ interface Fetched {
 }
 
 /**
- * A `restore_command` that hangs keeps a standby from streaming and from finishing a promotion. This class watches the command's calls in /proc. When
- * `patienceAfter` finds that they have used up their time, it creates the skip file and kills the call. While that file exists, the agent's wrapper
- * around the command (wrapper.ts) tells PostgreSQL that the archive lacks the WAL.
+ * A `restore_command` that hangs keeps a standby from streaming and from finishing a promotion. This class samples the command's calls in /proc. When
+ * they have delivered nothing for too long (`patienceAfter` decides), it creates the skip file and kills the call. While that file exists, the
+ * agent's wrapper around the command (wrapper.ts) tells PostgreSQL that the archive lacks the WAL.
+ * The time limit depends on how much the standby needs the archive (`ArchiveNeed`). With `only source` the archive is never skipped.
  */
 export class RestoreWatch {
   readonly #parts: RestoreWatchParts
   #clusterNeed: () => ArchiveNeed = () => 'only source'
-  #recovery: Recovery | null = null
-  #looking: Promise<void> = Promise.resolve()
+  #recovery: StartupState | null = null
+  #checkQueue: Promise<void> = Promise.resolve()
   #reportedAt: Instant = LONG_AGO
   #failure: string | null = null
 
@@ -91,20 +95,20 @@ export class RestoreWatch {
 
   /** Never throws. A promotion awaits this check, so that the archive is no longer skipped if the promotion needs it. */
   look(signal: AbortSignal): Promise<void> {
-    this.#looking = this.#looking
-      .then(() => this.#look(signal))
+    this.#checkQueue = this.#checkQueue
+      .then(() => this.#check(signal))
       .catch((error: unknown) => {
         const text = `restore_command cannot be limited: ${errorText(error)}`
         if (text !== this.#failure) this.#parts.log.error(text)
         this.#failure = text
       })
-    return this.#looking
+    return this.#checkQueue
   }
 
-  async #look(signal: AbortSignal): Promise<void> {
+  async #check(signal: AbortSignal): Promise<void> {
     const { clock, problems, log } = this.#parts
     if (elapsedMs(this.#reportedAt, clock.now()) >= REPORT_FOR_MS) problems.report('restore_hangs', null)
-    const recovery = await this.#current()
+    const recovery = await this.#currentStartup()
     if (!recovery) return
     // This is the state of a standby that streams, in which a sample would change nothing.
     if (recovery.last === null && isFull(recovery.patience) && !recovery.watched.mayHaveChildren()) {
@@ -116,7 +120,7 @@ export class RestoreWatch {
     const before = recovery.patience
     const after = patienceAfter(before, sample)
     if (call && isRetrying(call)) recovery.failingPid = call.pid
-    if (call && !before.skip) this.#report(recovery, call, sample, after)
+    if (call && !before.skip) this.#reportSlowCall(recovery, call, sample, after)
     if (call && after.skip && !before.skip) {
       await writeFile(recovery.skipFile, '')
       const waited = `has delivered no WAL for ${Math.round(after.skip.limitMs / 1000)} s`
@@ -127,7 +131,7 @@ export class RestoreWatch {
     if (call && after.skip) endCall(call)
   }
 
-  async #current(): Promise<Recovery | null> {
+  async #currentStartup(): Promise<StartupState | null> {
     const { server, dataDirectory, clock } = this.#parts
     if (this.#recovery?.watched.isAlive()) return this.#recovery
     await this.#forget()
@@ -151,7 +155,7 @@ export class RestoreWatch {
     if (recovery?.patience.skip) await rm(recovery.skipFile, { force: true })
   }
 
-  async #sample(recovery: Recovery, call: RestoreCall | null, signal: AbortSignal): Promise<RestoreSample> {
+  async #sample(recovery: StartupState, call: RestoreCall | null, signal: AbortSignal): Promise<RestoreSample> {
     const { clock, server, settings } = this.#parts
     const { at, segment, patience } = recovery
     const { skip, waitedMs } = patience
@@ -159,21 +163,21 @@ export class RestoreWatch {
     recovery.segment = skip ? segmentOf(recovery.startup) : null
     const passedMs = elapsedMs(at, recovery.at)
     const hasReplayed = segment !== null && recovery.segment !== segment
-    const isOver = skip !== null && skip.forMs + passedMs >= SKIP_MS
+    const isSkipOver = skip !== null && skip.forMs + passedMs >= SKIP_MS
     return {
       // A call that is seen for the first time may have begun just now, so only a short part of the interval counts.
       elapsedMs: call && !skip && waitedMs === 0 ? Math.min(passedMs, BUSY_MS) : passedMs,
-      need: call || skip ? await this.#need(call) : this.#clusterNeed(),
+      need: call || skip ? await this.#archiveNeed(call) : this.#clusterNeed(),
       timeoutMs: settings().restoreCommandTimeoutMs,
       isCalling: call !== null,
-      hasDelivered: await this.#noteDelivery(recovery, call),
+      hasDelivered: await this.#detectDelivery(recovery, call),
       hasReplayed,
-      isStreaming: (isOver || hasReplayed) && (await this.#isStreaming(signal)),
+      isStreaming: (isSkipOver || hasReplayed) && (await this.#isStreaming(signal)),
       isPromoting: server.role === 'promoted',
     }
   }
 
-  async #need(call: RestoreCall | null): Promise<ArchiveNeed> {
+  async #archiveNeed(call: RestoreCall | null): Promise<ArchiveNeed> {
     const { server, dataDirectory } = this.#parts
     // Outside standby mode, "no such file" would end the recovery early.
     const isStandby = server.role === 'promoted' || (await exists(join(dataDirectory.path, 'standby.signal')))
@@ -182,17 +186,17 @@ export class RestoreWatch {
     return need !== 'only source' && (await dataDirectory.hasBackupLabel()) ? 'missing WAL' : need
   }
 
-  /** @returns whether WAL has come from the archive since the last look */
-  async #noteDelivery(recovery: Recovery, call: RestoreCall | null): Promise<boolean> {
+  /** @returns whether WAL has come from the archive since the last sample */
+  async #detectDelivery(recovery: StartupState, call: RestoreCall | null): Promise<boolean> {
     const { last } = recovery
-    const now = last && (await this.#fetched(last.call))
+    const now = last && (await this.#readFetchProgress(last.call))
     const hasDelivered = now !== null && (now.bytes > (last?.fetched.bytes ?? 0) || now.inode !== last?.fetched.inode)
     const since = last && last.call.pid === call?.pid && !hasDelivered ? last.since : recovery.at
-    recovery.last = call && { call, since, fetched: await this.#fetched(call) }
+    recovery.last = call && { call, since, fetched: await this.#readFetchProgress(call) }
     return hasDelivered
   }
 
-  async #fetched({ file }: RestoreCall): Promise<Fetched> {
+  async #readFetchProgress({ file }: RestoreCall): Promise<FetchProgress> {
     const wal = walFolder(this.#parts.dataDirectory.path)
     const found = (name: string) => stat(join(wal, name)).catch(() => null)
     const segment = file === null || file.endsWith('.history') ? null : await found(file)
@@ -206,7 +210,7 @@ export class RestoreWatch {
   }
 
   /** Only a single long call is a problem. A healthy but distant archive shows several calls that each fail after a moment. */
-  #report(recovery: Recovery, call: RestoreCall, sample: RestoreSample, after: Patience): void {
+  #reportSlowCall(recovery: StartupState, call: RestoreCall, sample: RestoreSample, after: Patience): void {
     const { last, at, patience, failingPid } = recovery
     const callMs = elapsedMs(last?.since ?? at, at)
     const isLong = callMs >= (after.skip ? limitMs(patience, sample) * 0.8 : REPORT_AFTER_MS)
