@@ -1,3 +1,11 @@
+/*
+ * The top level of `matriarch`, the agent beside one PostgreSQL server. The constructor connects the HA cycle (`#ha`) and the background tasks to the
+ * adapters from assemble.ts. `run` then takes these steps:
+ * 1. It locks the data directory, connects to the DCS, and makes sure that no other agent uses this member's name.
+ * 2. It applies the dynamic configuration, adopts a server that already runs, and starts the REST API.
+ * 3. It runs HA cycles until it is told to end. A reload is carried out before a cycle, and the background tasks (`#jobs`) start after it.
+ * 4. It shuts down (`#finish`).
+ */
 import type { RestServer } from '../api/server/rest-server.ts'
 import type { BackupScheduler } from '../backup/keeper.ts'
 import { type TaskName } from '../cluster/background-tasks.ts'
@@ -66,7 +74,7 @@ const API_GRACE_MS = 1000
 /** The pause between two attempts to read a DCS that does not answer at startup. */
 const FIRST_READ_PAUSE_MS = 5000
 
-/** One running agent. It reads the cluster, checks that its name is free, and then runs cycles until it is told to end. */
+/** One running agent. */
 export class Agent {
   readonly #parts: AgentParts
   readonly #ha: Ha
@@ -77,7 +85,7 @@ export class Agent {
   /** This member's work for Citus. It does nothing without a `citus` section. */
   readonly #formation: Formation
   readonly #disks: Disks
-  readonly #lost = new LostMembers()
+  readonly #lostMembers = new LostMembers()
   readonly #commitWaits = new CommitWaits()
   readonly #backendCrashes = new BackendCrashes()
   readonly #tornRecords = new TornRecords()
@@ -92,15 +100,17 @@ export class Agent {
   readonly #upgrade: UpgradeKeeper
   readonly #inPlace: InPlaceUpgrade
   readonly #tasks: Scheduler
-  readonly #end = new AbortController()
+  readonly #stopping = new AbortController()
   #api: RestServer | null = null
   #reloadAsked = false
   /** The lease guard may have killed PostgreSQL since the last check. It starts as true, because that can happen while no agent runs. */
   #guardEnded = true
   /** The agent has completed at least one cycle and kept running, so a later failure is not a failure to start. */
   #hasRun = false
+  /** The dynamic configuration that was applied last. `#cachedDynamic` is the one that was last saved in the data directory. */
   #dynamicInForce: JsonObject
   #cachedDynamic: JsonObject | null = null
+  /** The kind of role for which the configuration was last applied. Some settings depend on the role, so a change applies it again. */
   #roleClass: ReturnType<typeof roleClass> = null
 
   constructor(parts: AgentParts) {
@@ -172,7 +182,7 @@ export class Agent {
       server,
       wake: this.#loop.wake,
       runTask,
-      signal: this.#end.signal,
+      signal: this.#stopping.signal,
     })
     this.#warming = new Warming({
       facts: () => warmingFacts(this.#ha, settings.config),
@@ -180,7 +190,7 @@ export class Agent {
       log: log.log('agent'),
       ask: peers.ask,
       clock,
-      signal: this.#end.signal,
+      signal: this.#stopping.signal,
     })
     this.#otherSite = new OtherSite(this.#ha, server.otherSite)
     this.#inPlace = new InPlaceUpgrade({
@@ -189,7 +199,7 @@ export class Agent {
       server: ownServer({ ha: this.#ha, server }),
       login: () => ownLogin(server),
       log: log.log('upgrade'),
-      signal: this.#end.signal,
+      signal: this.#stopping.signal,
     })
     this.#upgrade = upgradeKeeper({
       ha: this.#ha,
@@ -200,7 +210,7 @@ export class Agent {
       log: log.log('upgrade'),
       onChange: this.#routing.noticeCluster,
     })
-    this.#tasks = new Scheduler(this.#jobs(), { clock, log: log.log('agent'), problems, signal: this.#end.signal })
+    this.#tasks = new Scheduler(this.#jobs(), { clock, log: log.log('agent'), problems, signal: this.#stopping.signal })
   }
 
   readonly serverHooks: AgentHooks = {
@@ -233,12 +243,12 @@ export class Agent {
   readonly expectReplacement = (): void => this.#fastFailover.expectReplacement()
 
   /** SIGTERM and SIGINT call this. */
-  readonly terminate = (): void => this.#end.abort()
+  readonly terminate = (): void => this.#stopping.abort()
 
   /** @returns the exit code */
   async run(): Promise<number> {
     const { settings, clock, log, service, server } = this.#parts
-    const { signal } = this.#end
+    const { signal } = this.#stopping
     void service.starts()
     if (!(await lockDataDirectory(settings.config.postgresql.dataDir, clock, log.log('agent'), signal))) return 0
     const started = await answeringMeanwhile(this.#parts, this.#parts.store.start(signal))
@@ -247,12 +257,12 @@ export class Agent {
       log.log('agent').critical(started.text)
       return 1
     }
-    const refused = async (): Promise<1> => {
-      await this.#attempt(started.undo?.())
+    const undoStartAndFail = async (): Promise<1> => {
+      await this.#logIfFails(started.undo?.())
       return 1
     }
     const { name, scope } = settings.config
-    const named = await awaitOwnName({
+    const nameCheck = await awaitOwnName({
       name,
       own: this.#ha.identity(),
       expiryMs: (found) => memberKeyExpiryMs(found, settings.config),
@@ -266,18 +276,19 @@ export class Agent {
       log: log.log('agent'),
       signal,
     })
-    if (named.kind === 'stopped') return 0
-    if (named.kind === 'taken') {
-      log.log('agent').critical(named.text)
-      return refused()
+    if (nameCheck.kind === 'stopped') return 0
+    if (nameCheck.kind === 'taken') {
+      log.log('agent').critical(nameCheck.text)
+      return undoStartAndFail()
     }
-    const { view } = named
+    const { view } = nameCheck
     await this.#fastFailover.start()
     await this.#inPlace.start(view)
     if (view.config?.valid && Object.keys(view.config.document).length > 0)
-      await this.#attempt(this.#useDynamic(view.config.document))
+      await this.#logIfFails(this.#useDynamic(view.config.document))
     await this.#certificates.load(() => server.adopt(signal))
     const postmaster = (): number | null => server.ports.postgres.current()?.pid ?? null
+    // `control` is all that the REST server may ask of the agent. Its part `insight` has the facts for `status`, `doctor` and the dashboard.
     const control = createControl({
       ha: this.#ha,
       loop: this.#loop,
@@ -285,7 +296,7 @@ export class Agent {
       scope,
       version: VERSION,
       configuredTags: () => publishedTags(settings.config.tags),
-      isClosed: () => this.#isClosed(),
+      isClosed: () => this.#isClosedByUpgrade(),
       cloneProgress: () => server.ports.copies.progress,
       divergedWal: () => server.ports.recovery.divergedWal.saved.reports,
       logQueue: () => ({ size: log.queueSize(), lost: log.recordsLost() }),
@@ -295,7 +306,7 @@ export class Agent {
         ...createInsight(this.#ha, {
           dataDir: () => settings.config.postgresql.dataDir,
           disks: this.#disks,
-          lost: this.#lost,
+          lost: this.#lostMembers,
           raftGroup: () => this.#parts.store.raftGroup?.() ?? null,
           history: this.#history,
           work: () =>
@@ -338,7 +349,7 @@ export class Agent {
     const listening = await api.start()
     if (listening.kind === 'failed') {
       log.log('api').error(listening.reason)
-      return refused()
+      return undoStartAndFail()
     }
     this.#api = api
     service.runs()
@@ -347,7 +358,7 @@ export class Agent {
       { beforeCycle: () => this.#beforeCycle(), afterCycle: () => this.#afterCycle() },
       signal,
     )
-    if (exit !== 0 && !this.#hasRun) await refused()
+    if (exit !== 0 && !this.#hasRun) await undoStartAndFail()
     return this.#finish(exit, control)
   }
 
@@ -355,26 +366,26 @@ export class Agent {
     const { service, store, server, journal } = this.#parts
     service.stops()
     this.#backups.end()
-    await this.#attempt(this.#fastFailover.end())
+    await this.#logIfFails(this.#fastFailover.end())
     // The REST server ends before PostgreSQL does, so that load balancers notice. Routers get their instructions from the REST server, so they are
     // asked to hold their clients before it ends.
-    await this.#attempt(letClientsWaitForShutdown(this.#ha, new AbortController().signal))
-    await this.#attempt(this.#api?.stop(API_GRACE_MS))
+    await this.#logIfFails(letClientsWaitForShutdown(this.#ha, new AbortController().signal))
+    await this.#logIfFails(this.#api?.stop(API_GRACE_MS))
     // Some successors take over only once this member says that its server has stopped, so it keeps answering status requests meanwhile.
     const statusServer = successorsMayAsk(this.#ha) ? this.#parts.serve(control) : null
-    await this.#attempt(statusServer?.startForStatusOnly())
-    await this.#attempt(shutdown(this.#ha, new AbortController().signal))
-    await this.#attempt(statusServer?.stop(0))
-    await this.#attempt(this.#parts.leaveGuard())
-    await this.#attempt(journal.close())
-    await this.#attempt(this.#formation.end())
+    await this.#logIfFails(statusServer?.startForStatusOnly())
+    await this.#logIfFails(shutdown(this.#ha, new AbortController().signal))
+    await this.#logIfFails(statusServer?.stop(0))
+    await this.#logIfFails(this.#parts.leaveGuard())
+    await this.#logIfFails(journal.close())
+    await this.#logIfFails(this.#formation.end())
     server.close()
     await store.close()
     return exit
   }
 
   /** Logs the failure of a step, so that the steps after it still run. */
-  async #attempt(step: Promise<unknown> | undefined): Promise<void> {
+  async #logIfFails(step: Promise<unknown> | undefined): Promise<void> {
     try {
       await step
     } catch (error) {
@@ -382,9 +393,10 @@ export class Agent {
     }
   }
 
+  /** Reads the cluster from the DCS, and retries until that succeeds. Returns `null` if the agent is told to end first. */
   async #firstView(): Promise<ClusterView | null> {
     const { store, clock, log, settings } = this.#parts
-    const { signal } = this.#end
+    const { signal } = this.#stopping
     if (signal.aborted) return null
     return pollUntil(clock, { everyMs: FIRST_READ_PAUSE_MS, signal }, async () => {
       const limitMs = settings.config.timing.retryTimeout * 1000
@@ -406,7 +418,7 @@ export class Agent {
   async #unlessDiskStalled(step: () => Promise<void>): Promise<void> {
     const { memory, actions } = this.#ha
     if (isDiskStalled(memory) || actions.running?.kind === 'wait-for-disk') return
-    await unlessDiskHangs({ ...this.#ha, signal: this.#end.signal }, step)
+    await unlessDiskHangs({ ...this.#ha, signal: this.#stopping.signal }, step)
   }
 
   async #reload(): Promise<void> {
@@ -457,7 +469,7 @@ export class Agent {
     }
     const watch = walWatch(
       ha,
-      { wake: this.#loop.wake, onSample, signal: this.#end.signal },
+      { wake: this.#loop.wake, onSample, signal: this.#stopping.signal },
       () => this.#parts.store.raftGroup?.() ?? null,
     )
     return {
@@ -496,15 +508,15 @@ export class Agent {
         },
       },
       routers: { run: () => ({ problem: this.#routing.watchRouters() }) },
-      lostMembers: { run: () => this.#lost.note(ha.memory.store.view, clock.now()) },
+      lostMembers: { run: () => this.#lostMembers.note(ha.memory.store.view, clock.now()) },
       formerPrimaries: { run: () => this.#formerPrimaries.note(ha.memory.store.view, clock.now()) },
-      walHistory: { run: () => this.#noteHistory() },
+      walHistory: { run: () => this.#recordWalHistory() },
       otherSite: this.#otherSite.job,
       roundTrips: this.#parts.peers.roundTrips.job(
         () =>
           (ha.memory.store.view ?? ha.memory.store.lockedView)?.members.filter(({ name }) => name !== ha.name) ?? [],
       ),
-      configuration: { run: () => this.#unlessDiskStalled(() => this.#followConfiguration()) },
+      configuration: { run: () => this.#unlessDiskStalled(() => this.#applyDynamicChanges()) },
       partnerUpgrade: {
         run: (signal) =>
           followFinish(
@@ -517,7 +529,7 @@ export class Agent {
     }
   }
 
-  #noteHistory(): void {
+  #recordWalHistory(): void {
     const { name, memory, clock } = this.#ha
     const seen = this.#parts.server.ports.sql.lastObserved
     if (!seen) return
@@ -526,7 +538,7 @@ export class Agent {
     this.#history.note(seen, { name, members, loopWaitMs: memory.settings.loopWaitMs, wallMs })
   }
 
-  async #followConfiguration(): Promise<void> {
+  async #applyDynamicChanges(): Promise<void> {
     const { memory } = this.#ha
     if (memory.store.dynamicConfig !== this.#dynamicInForce) await this.#useDynamic(memory.store.dynamicConfig)
     else if (roleClass(this.#parts.server.ports.postgres.role) !== this.#roleClass)
@@ -544,7 +556,12 @@ export class Agent {
       await this.#applyConfiguration({ local: false, sighup: false })
   }
 
-  /** Logging comes first, so that a broken `log` section ends the reload before any other part has changed. */
+  /**
+   * Applies the current configuration to the agent's parts and to PostgreSQL. Logging comes first, so that a broken `log` section ends the reload
+   * before any other part has changed.
+   * @param local the agent's own configuration file has changed
+   * @param sighup the user has asked for a reload
+   */
   async #applyConfiguration({ local, sighup }: { readonly local: boolean; readonly sighup: boolean }): Promise<void> {
     const { settings, log, server, store, reconnectPeers, reconfigureFence } = this.#parts
     const { config } = settings
@@ -559,7 +576,7 @@ export class Agent {
       const listening = await this.#api?.reload(config.restapi)
       if (listening?.kind === 'failed') log.log('api').error(listening.reason)
     }
-    await server.ports.configuration.apply({ force: sighup }, this.#end.signal)
+    await server.ports.configuration.apply({ force: sighup }, this.#stopping.signal)
     if (local) for (const one of [store, this.#formation]) one.reload(config.store.section)
   }
 
@@ -575,10 +592,11 @@ export class Agent {
   }
 
   /** Whether this cluster must refuse clients, because it is one of the two clusters of a logical upgrade and the other one serves them now. */
-  #isClosed(): boolean {
+  #isClosedByUpgrade(): boolean {
     return this.#upgrade.routed?.isOpen === false
   }
 
+  /** What this member reports to the routers, the programs that direct clients to the primary. */
   #routingFacts(): RoutingFacts {
     const { settings, server } = this.#parts
     const { name, scope, postgresql } = settings.config
@@ -588,7 +606,7 @@ export class Agent {
     return {
       scope: upgrade?.scope ?? scope,
       epoch: Math.max(upgrade?.step ?? 0, this.#inPlace.epoch),
-      isClosed: this.#isClosed(),
+      isClosed: this.#isClosedByUpgrade(),
       ...((isSiteClosed || memory.settings.standbyCluster) && { yieldsToPartner: true }),
       member: name,
       systemIdentifier: memory.bootstrap.systemIdentifier,
@@ -600,6 +618,7 @@ export class Agent {
     }
   }
 
+  /** The addresses, tags and version that this member publishes in its member key. */
   #identity(): Identity {
     const { settings, server } = this.#parts
     const { config } = settings

@@ -40,7 +40,10 @@ export type Assembled =
   | { readonly kind: 'agent'; readonly agent: Agent; readonly log: Logging }
   | { readonly kind: 'problems'; readonly problems: readonly Problem[] }
 
-/** Builds the real adapters and the agent on them. Nothing is connected or touched yet. */
+/**
+ * Builds the agent from its configuration, with the real adapters: the DCS client, the local PostgreSQL, the client for other members, and the fence
+ * (watchdog and lease guard) that stops a primary whose lease has run out. Nothing connects to the DCS or to PostgreSQL yet.
+ */
 export async function assemble(
   config: Config,
   local: LocalConfiguration,
@@ -62,12 +65,16 @@ export async function assemble(
   const { name, scope } = config
   const timing = { ttlMs: ttl * 1000, loopWaitMs: loopWait * 1000, retryTimeoutMs: retryTimeout * 1000 }
   const storeDeps = { clock, random, log: log.log('dcs'), userAgent: `Patroni/${VERSION}` }
-  const own = { group: config.citus?.group ?? null, prefix: config.storePrefix }
+  const ownKeys = { group: config.citus?.group ?? null, prefix: config.storePrefix }
   const selected = selectStore(
     config.store,
-    { name, scope, timing, ...own, mode: 'member' },
-    // The DCS adapter is created before `host`, but calls `host` only after the adapter has been started.
-    { ...storeDeps, problems, host: { describe: () => host.describe(), dismiss: (reason) => host.dismiss(reason) } },
+    { name, scope, timing, ...ownKeys, mode: 'member' },
+    // The DCS adapter is created before `raftHost`, but calls `raftHost` only after the adapter has been started.
+    {
+      ...storeDeps,
+      problems,
+      host: { describe: () => raftHost.describe(), dismiss: (reason) => raftHost.dismiss(reason) },
+    },
   )
   if (selected.kind === 'problems') return selected
   const openClient = (place: Pick<StoreIdentity, 'group' | 'prefix'>, clientLog: Log): Store => {
@@ -82,8 +89,9 @@ export async function assemble(
     other.store.reload(settings.config.store.section)
     return other.store
   }
-  const passwords = await passwordFileProblem(config.postgresql.pgpass)
-  if (passwords !== null) return { kind: 'problems', problems: [problem('postgresql.pgpass', passwords)] }
+  const pgpassProblem = await passwordFileProblem(config.postgresql.pgpass)
+  if (pgpassProblem !== null) return { kind: 'problems', problems: [problem('postgresql.pgpass', pgpassProblem)] }
+  // The agent locks its code into memory, so that it need not wait for a busy disk to read it again. The result is the reason if that fails.
   const lockRefusal = await lockCode()
   for (const { text, todo } of missingProtections({ outranksServer: outranksChildren(), lockRefusal }))
     log.log('agent').info(`Note: ${text}. ${todo}`)
@@ -113,7 +121,7 @@ export async function assemble(
     onDeath: () => agent?.guardEnded(),
   })
   const fence = new FenceLayers(watchdog, guard.fence)
-  const host: AgentRaftHost = new AgentRaftHost({
+  const raftHost: AgentRaftHost = new AgentRaftHost({
     config: () => settings.config,
     server: server.ports,
     fence,
@@ -129,7 +137,7 @@ export async function assemble(
     log,
     store: selected.store,
     openGroup: (place) => openClient(place, storeDeps.log),
-    openQuietClient: () => openClient(own, quiet(storeDeps.log)),
+    openQuietClient: () => openClient(ownKeys, debugOnly(storeDeps.log)),
     server,
     problems,
     peers,
@@ -148,7 +156,7 @@ export async function assemble(
   return { kind: 'agent', agent, log }
 }
 
-function quiet(log: Log): Log {
+function debugOnly(log: Log): Log {
   const debug = (text: string): void => log.debug(text)
   return { debug, info: debug, warning: debug, error: debug, critical: debug }
 }

@@ -1,3 +1,6 @@
+/*
+ * Writes a configuration file for the agent: a sample, or one that describes a PostgreSQL server which already runs on this host.
+ */
 import { lookup } from 'node:dns/promises'
 import { chown, mkdir, stat } from 'node:fs/promises'
 import { hostname, userInfo } from 'node:os'
@@ -30,10 +33,10 @@ import { findPostgres, supportedVersionOf } from './installed-postgres.ts'
 import { binDirOf, recordsOf, SETTINGS, settingsIn } from './running-server.ts'
 
 const QUERY_MS = 10_000
-const USER_KEYS =
+const LOGIN_KEYWORDS =
   'user password sslmode sslcert sslkey sslpassword sslrootcert sslcrl sslcrldir gssencmode channel_binding sslnegotiation'
 /** The first PostgreSQL version that knows each of these connection parameters. */
-const SINCE: Readonly<Record<string, number>> = {
+const KEYWORD_MIN_VERSION: Readonly<Record<string, number>> = {
   channel_binding: 130000,
   sslpassword: 130000,
   sslcrldir: 140000,
@@ -54,11 +57,11 @@ export async function generateConfiguration(args: Arguments): Promise<number> {
   try {
     const environment = readEnvironment(process.env).document
     const base = template(await thisHost(), environment)
-    const sample = args.mode === 'sample' ? withPrograms(base) : base
+    const sample = args.mode === 'sample' ? withBinDir(base) : base
     const document =
       args.mode === 'sample'
         ? sampleConfiguration(sample, installedVersion(sample))
-        : runningConfiguration(base, await inspect(args.dsn, environment), environment)
+        : runningConfiguration(base, await readRunningServer(args.dsn, environment), environment)
     await write(args.configPath, printGenerated(document))
     return 0
   } catch (error) {
@@ -99,7 +102,7 @@ async function thisHost(): Promise<Host> {
 }
 
 /** Adds `bin_dir` if neither the environment nor PATH leads to PostgreSQL's binaries. */
-function withPrograms(base: JsonObject): JsonObject {
+function withBinDir(base: JsonObject): JsonObject {
   const postgresql = isObject(base['postgresql']) ? base['postgresql'] : {}
   if ((postgresql['bin_dir'] ?? '') !== '' || postgresql['bin_name'] !== undefined) return base
   const found = findPostgres(process.env['PATH'] ?? '')
@@ -121,13 +124,13 @@ function installedVersion(base: JsonObject): number {
 /**
  * Reads the settings of the running server. A login parameter comes from `--dsn`, else from a `PG*` variable, else from `PATRONI_SUPERUSER_*`.
  */
-async function inspect(dsn: string | null, environment: JsonObject): Promise<RunningServer> {
+async function readRunningServer(dsn: string | null, environment: JsonObject): Promise<RunningServer> {
   const given = dsn === null ? {} : parseConninfo(dsn)
   if (!given) throw new GenerationError('--dsn is not a valid connection string')
   const { env } = process
   const superuser = superuserOf(environment)
   const keywords: Record<string, string> = {}
-  for (const key of USER_KEYS.split(' ')) {
+  for (const key of LOGIN_KEYWORDS.split(' ')) {
     const variable = key === 'sslpassword' ? '' : (env[`PG${key.replaceAll('_', '').toUpperCase()}`] ?? '')
     const fallback = dsn === null ? '' : (DSN_DEFAULTS[key as keyof typeof DSN_DEFAULTS] ?? '')
     const configured = superuser[key === 'user' ? 'username' : key]
@@ -161,7 +164,7 @@ async function inspect(dsn: string | null, environment: JsonObject): Promise<Run
     if (refusal !== null) throw new GenerationError(refusal)
     const settings = settingsIn(await rows(SETTINGS))
     const { user = '', password = '', ...options } = keywords
-    const known = Object.entries(options).filter(([key]) => version >= (SINCE[key] ?? 0))
+    const known = Object.entries(options).filter(([key]) => version >= (KEYWORD_MIN_VERSION[key] ?? 0))
     const of = (name: string): string => settings.find((one) => one.name === name)?.value ?? ''
     const dataDir = of('data_directory')
     const records = async (kind: string): Promise<string[]> => {

@@ -5,20 +5,21 @@ const MLOCK_ONFAULT = 1
 const CAP_IPC_LOCK = 1n << 14n
 
 /**
- * Keeps Node.js and its libraries in memory, because a bulk load evicts them like any other cached file. A page is locked only once it is used,
- * so nothing more is read in. The heap and later mappings are left out, so no allocation can fail at the limit for locked memory.
+ * Locks the code of Node.js and its libraries in memory. A bulk load evicts that code like any other cached file, and the agent would then wait for a
+ * busy disk when it has to renew its lease. A page is locked only once it is used, so nothing more is read in. The heap and later mappings are left
+ * out, so no allocation can fail at the limit for locked memory.
  * @returns why the code is not locked, or `null` if it is
  */
 export async function lockCode(): Promise<string | null> {
-  const own = (file: string): string => readKernelFile(`/proc/self/${file}`) ?? ''
-  const ranges = [...own('maps').matchAll(/^(\w+)-(\w+) r-.p \S+ \S+ \d+ +\//gm)].map(([, from, to]) => ({
+  const readProcSelf = (file: string): string => readKernelFile(`/proc/self/${file}`) ?? ''
+  const ranges = [...readProcSelf('maps').matchAll(/^(\w+)-(\w+) r-.p \S+ \S+ \d+ +\//gm)].map(([, from, to]) => ({
     start: BigInt(`0x${from}`),
     bytes: Number(BigInt(`0x${to}`) - BigInt(`0x${from}`)),
   }))
-  // The kernel counts unused pages against the limit too. It is checked here because loading koffi costs memory.
+  // The kernel counts unused pages against the limit too. It is checked here because loading koffi, the library that calls C functions, costs memory.
   const needed = ranges.reduce((sum, { bytes }) => sum + bytes, 0)
-  const limit = Number(/^Max locked memory +(\d+)/m.exec(own('limits'))?.[1] ?? Number.POSITIVE_INFINITY)
-  const capabilities = BigInt(`0x${/^CapEff:\s+(\w+)/m.exec(own('status'))?.[1] ?? 0}`)
+  const limit = Number(/^Max locked memory +(\d+)/m.exec(readProcSelf('limits'))?.[1] ?? Number.POSITIVE_INFINITY)
+  const capabilities = BigInt(`0x${/^CapEff:\s+(\w+)/m.exec(readProcSelf('status'))?.[1] ?? 0}`)
   if (limit < needed && (capabilities & CAP_IPC_LOCK) === 0n)
     return `the limit for locked memory is ${limit / 1024} kB, and it needs ${Math.ceil(needed / 2 ** 20)} MB`
   try {

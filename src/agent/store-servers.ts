@@ -32,7 +32,7 @@ type Servers = readonly AskedServer[] | null
 export class StoreServers {
   readonly #deps: Deps
   readonly #names: NameCache
-  #shared: { readonly at: Instant; readonly servers: Promise<Servers> } | null = null
+  #sharedRound: { readonly at: Instant; readonly servers: Promise<Servers> } | null = null
   #last: { readonly at: Instant; readonly servers: Servers } = { at: LONG_AGO, servers: null }
   #refreshedAt: Instant = LONG_AGO
 
@@ -44,14 +44,14 @@ export class StoreServers {
   /** Asks the servers now. Returns `null` if they are unknown. */
   ask(): Promise<Servers> {
     const at = this.#deps.clock.now()
-    if (this.#shared && elapsedMs(this.#shared.at, at) < SHARED_FOR_MS) return this.#shared.servers
+    if (this.#sharedRound && elapsedMs(this.#sharedRound.at, at) < SHARED_FOR_MS) return this.#sharedRound.servers
     const servers = withBudget(this.#deps.clock, ASK_LIMIT_MS, new AbortController().signal, (budget) =>
       this.#ask(budget),
     ).then((found) => {
       this.#last = { at, servers: found }
       return found
     })
-    this.#shared = { at, servers }
+    this.#sharedRound = { at, servers }
     return servers
   }
 
@@ -61,7 +61,7 @@ export class StoreServers {
     const now = clock.now()
     if (voters && elapsedMs(this.#refreshedAt, now) >= REFRESH_MS) {
       this.#refreshedAt = now
-      void Promise.all(voters.hosts().map((host) => this.#asMemberPublishes([host]))).then((hosts) => {
+      void Promise.all(voters.hosts().map((host) => this.#matchingMemberHost([host]))).then((hosts) => {
         const all = [...hosts, ...(this.#last.servers ?? []).map(({ host }) => host)]
         return all.some((host) => memberAt(host, members()) === name) ? this.ask() : null
       })
@@ -73,12 +73,12 @@ export class StoreServers {
     const found = await this.#deps.voters?.ask(budget)
     if (!found) return null
     return Promise.all(
-      found.map(async ({ address, hosts, isUp }) => ({ address, host: await this.#asMemberPublishes(hosts), isUp })),
+      found.map(async ({ address, hosts, isUp }) => ({ address, host: await this.#matchingMemberHost(hosts), isUp })),
     )
   }
 
   /** Spells a server's host as the member on it does, because one of them may use a name and the other an address. */
-  async #asMemberPublishes(hosts: readonly string[]): Promise<string> {
+  async #matchingMemberHost(hosts: readonly string[]): Promise<string> {
     const published = [...new Set(this.#deps.members().flatMap(hostsOfMember))]
     const same = hosts.find((host) => published.includes(host) && !isOnEveryHost(host))
     if (same !== undefined) return same

@@ -22,7 +22,7 @@ export interface ReadingHost {
  * most likely to be truncated. A second failure points to a fault of the repository.
  */
 const FAILED_FETCHES_MAX = 2
-const REMEMBERED_MAX = 1000
+const CACHED_SEGMENTS_MAX = 1000
 
 /**
  * Reads the WAL archive for the recovery window, which is the set of times to which the cluster can be restored. It caches what it has read from
@@ -32,7 +32,7 @@ export class ArchiveReader {
   /** `listed` describes the listing for which the history files were fetched. They are fetched again when it changes. */
   #histories: { readonly listed: string; readonly texts: Histories } | null = null
   /** The time of the last commit in each segment that was read, or `null` if the segment has none. */
-  readonly #commits = new Map<string, number | null>()
+  readonly #lastCommitTimes = new Map<string, number | null>()
 
   /**
    * @param live the timeline of the cluster, if it is known
@@ -70,17 +70,17 @@ export class ArchiveReader {
     { binDir, dataDir }: ReadingHost,
     signal: AbortSignal,
   ): Promise<number | null> {
-    if (this.#commits.size >= REMEMBERED_MAX) this.#commits.clear()
+    if (this.#lastCommitTimes.size >= CACHED_SEGMENTS_MAX) this.#lastCommitTimes.clear()
     let failures = 0
     for (const name of lastSegments) {
       const key = `${repository.database?.systemIdentifier} ${name}`
-      if (!this.#commits.has(key))
+      if (!this.#lastCommitTimes.has(key))
         await withSocketFolder(async (folder) => {
           const fetched = await tool.archive.segment(repository, { name, folder, dataDir }, signal)
           const found = fetched.kind === 'done' ? await lastCommitIn(join(folder, name), binDir, signal) : undefined
-          if (found !== undefined) this.#commits.set(key, found)
+          if (found !== undefined) this.#lastCommitTimes.set(key, found)
         })
-      const atMs = this.#commits.get(key)
+      const atMs = this.#lastCommitTimes.get(key)
       if (typeof atMs === 'number') return atMs
       if (atMs === undefined && ++failures >= FAILED_FETCHES_MAX) break
     }

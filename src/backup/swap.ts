@@ -19,6 +19,7 @@ export function replacedBy(dataDir: string): string {
   return `${dataDir}.before-restore`
 }
 
+/** The directory in which the backup is recovered before it replaces the data directory. */
 export function restoredBeside(dataDir: string): string {
   return `${dataDir}.restored`
 }
@@ -28,13 +29,13 @@ export function restoredBeside(dataDir: string): string {
  * @returns the reason why it cannot be replaced by restored data, or `null` if it can
  */
 export async function swapObstacle(dataDir: string): Promise<string | null> {
-  const kept = replacedBy(dataDir)
-  if (existsSync(kept)) return `${kept} is there from an earlier restore: move it away or delete it first`
-  const begun = restoredBeside(dataDir)
-  if (existsSync(begun))
-    return `${begun} is left from a restore that was interrupted. End what still works in it and delete it: pkill -f ${begun}; rm -r ${begun}*`
-  if (existsSync(tablespacesOf(begun)))
-    return `the tablespaces of the cluster may be in ${tablespacesOf(begun)} since an earlier restore. Do not delete it: restore by hand, as docs/backups.md says`
+  const replacedDir = replacedBy(dataDir)
+  if (existsSync(replacedDir)) return `${replacedDir} is there from an earlier restore: move it away or delete it first`
+  const restoredDir = restoredBeside(dataDir)
+  if (existsSync(restoredDir))
+    return `${restoredDir} is left from a restore that was interrupted. End what still works in it and delete it: pkill -f ${restoredDir}; rm -r ${restoredDir}*`
+  if (existsSync(tablespacesOf(restoredDir)))
+    return `the tablespaces of the cluster may be in ${tablespacesOf(restoredDir)} since an earlier restore. Do not delete it: restore by hand, as docs/backups.md says`
   const [own, above] = await Promise.all([stat(dataDir), stat(dirname(dataDir))])
   return own.dev === above.dev
     ? null
@@ -45,7 +46,7 @@ export async function swapObstacle(dataDir: string): Promise<string | null> {
  * After a restore, these configuration files are copied from the replaced data directory, so that the present settings stay. The restored directory's
  * own versions must all go, because they turn archiving off.
  */
-const SETTINGS = [
+const CONFIGURATION_FILES = [
   'postgresql.conf',
   'postgresql.auto.conf',
   'postgresql.base.conf',
@@ -59,7 +60,7 @@ const SETTINGS = [
 
 /** Replaces the data directory with the restored one. No server may run on either. PostgreSQL has already synced its own files. */
 export async function swapIn(dataDir: string, nowMs: number): Promise<void> {
-  for (const name of SETTINGS) {
+  for (const name of CONFIGURATION_FILES) {
     const [from, to] = [join(dataDir, name), join(restoredBeside(dataDir), name)]
     if (existsSync(from)) await copyFile(from, to).then(() => syncDirectory(to))
     else await rm(to, { force: true })

@@ -1,3 +1,7 @@
+/*
+ * Some PostgreSQL parameters must be equal on all members, or a standby does not start or cannot take over. The agent enforces them: this file lists
+ * them with their accepted values and defaults, and checks them in the dynamic configuration.
+ */
 import { isObject, type Json, type JsonObject } from '../cluster/text/json.ts'
 import { parseBool, parseInteger, shortForm, textForm } from '../cluster/text/values.ts'
 import { DYNAMIC, defaultOf } from './keys/all.ts'

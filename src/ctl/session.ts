@@ -1,3 +1,7 @@
+/*
+ * The interfaces through which a command of `matriarchctl` reaches everything outside itself: its configuration, the terminal, the DCS, the members'
+ * REST APIs, the built-in Raft group and PostgreSQL.
+ */
 import type { JsonObject } from '../cluster/text/json.ts'
 import type { Store } from '../dcs/tree/store.ts'
 import type { Budget, Clock, Random } from '../ports/clock.ts'
@@ -8,7 +12,7 @@ import type { SqlClient } from './sql/client.ts'
 import type { Terminal } from './term/terminal.ts'
 import type { Tools } from './term/tools.ts'
 
-/** Everything a command may use. Commands touch the world only through it. */
+/** Everything that a command may use. A `Session` is one run of `matriarchctl`, not a database session. */
 export interface Session {
   /** The name the tool was called by. */
   readonly program: string
@@ -46,7 +50,9 @@ export interface CtlSettings {
   readonly citus: { readonly group: number; readonly database: string } | null
   /** The whole configuration from the file and the variables, including its secrets. */
   readonly document: JsonObject
-  /** The same with keys such as `password_file` in place of those secrets. A new configuration file is derived from this one. */
+  /**
+   * The configuration as the user wrote it, with keys such as `password_file` in place of the secrets. A new configuration file is derived from it.
+   */
   readonly written: JsonObject
   /** Set if the file of a secret could not be read. Reading that secret from this configuration throws, and `readable` is `document` without it. */
   readonly partial?: { readonly readable: JsonObject; readonly unread: readonly UnreadSecret[] }

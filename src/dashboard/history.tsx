@@ -82,7 +82,7 @@ function firstZoom({ stories, lanes }: Model, { at, settings }: ClusterState): Z
   return { lastMs: Math.min(ms, Math.max(knownMs, 60_000)) }
 }
 
-/** Returns the time range that is shown for an incident. The range grows while the incident is still going on. */
+/** Returns the time range that is shown for an incident (a `Story`). The range grows while the incident is still going on. */
 function zoomedSpan(incident: Span, { stories }: Model, { at, settings }: ClusterState): Span {
   const { from, until } = spanAround(stories.find((one) => one.from === incident.from) ?? incident, settings.ttlMs)
   return { from, until: Math.max(incident.until, Math.min(until, at)) }

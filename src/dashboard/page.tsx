@@ -1,3 +1,7 @@
+/*
+ * The layout of the web dashboard: whether clients can write (the verdict), the open problems, the last incident, and then the details.
+ * `model.silentMs` is the time since the member that serves the page (`state.teller`) last answered.
+ */
 import { spanText } from '../cluster/text/quantities.ts'
 import { storyText, storyTitle } from '../diagnostics/incidents/print.ts'
 import { reasonWords } from '../diagnostics/incidents/reasons.ts'

@@ -8,8 +8,9 @@ import { type LeaseRecord, parseLeaseRecord, RECORD_BYTES } from './lease-file.t
 const PROGRAM = /^guard-linux-\w+$/
 
 /**
- * Finds the guards that watch a server. An earlier agent may have left one whose lease file cannot be found again, because it was removed
- * or an older version put it elsewhere. No agent renews such a lease, so that guard would kill a healthy server.
+ * Finds the lease guards that watch a server. A guard is a separate process that kills PostgreSQL when the lease in its file runs out. An earlier
+ * agent may have left one whose lease file cannot be found again, because it was removed or an older version put it elsewhere. No agent renews such a
+ * lease, so that guard would kill a healthy server.
  * @returns their process ids, including those of guards that are still needed
  */
 export async function earlierGuards(server: Pick<LeaseRecord, 'pid' | 'startTicks'>): Promise<readonly number[]> {

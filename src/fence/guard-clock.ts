@@ -17,14 +17,16 @@ function wallOffset(): WallOffset {
 }
 
 /**
- * The clock by which the guard judges deadlines: CLOCK_BOOTTIME. Node.js cannot read it, and /proc/uptime is another clock in an LXC container.
- * So the guard program is asked how far CLOCK_BOOTTIME is ahead of CLOCK_MONOTONIC.
+ * The lease guard is a separate program that kills the primary at a deadline which the agent writes. This is the clock of those deadlines:
+ * CLOCK_BOOTTIME. Node.js cannot read it, and /proc/uptime is another clock in an LXC container. So the guard program is asked how far CLOCK_BOOTTIME
+ * is ahead of CLOCK_MONOTONIC.
  *
  * That offset grows only when the host sleeps. A sleep also moves the wall clock against the monotonic one, and then the program is asked again.
  * Invariant: once the program has answered, `now` is never ahead of the guard's clock, so no deadline is late.
  */
 export class GuardClock {
   readonly #program: string
+  /** The last measurement. `distanceMs` is CLOCK_BOOTTIME minus CLOCK_MONOTONIC, and `lead` is the offset of the wall clock at that time. */
   #known: { readonly distanceMs: number; readonly lead: WallOffset } | null = null
   #failure: string | null = null
   #askedAt = -Infinity
@@ -48,6 +50,7 @@ export class GuardClock {
   #refresh(): void {
     const lead = wallOffset()
     const known = this.#known
+    // The old and the new range of the wall clock's offset overlap, so the host has not slept.
     if (known && lead[0] <= known.lead[1] && lead[1] >= known.lead[0]) return
     const before = monotonicMs()
     if (before - this.#askedAt < PAUSE_MS) return

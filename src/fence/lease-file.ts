@@ -51,7 +51,10 @@ export function parseLeaseRecord(buffer: Buffer, magic = MAGIC): LeaseRecord | n
   }
 }
 
-/** The peer lease of fast failover: the same layout under another magic number, so that neither guard takes the other's file. */
+/**
+ * The record for the short peer lease of fast failover, at whose deadline a second guard suspends the server. It has the same layout under another
+ * magic number, so that neither guard accepts the other's file.
+ */
 export interface PeerRecord extends Pick<LeaseRecord, 'deadlineMs' | 'pid' | 'startTicks'> {
   /** The suspended server is killed this long after the deadline. */
   readonly killAfterMs: number
@@ -67,7 +70,10 @@ export function printPeerRecord(record: PeerRecord): Buffer {
   return buffer
 }
 
-/** Changes the deadline of a printed record in place, because each heartbeat does so and printing costs more than the write. */
+/**
+ * Changes the deadline of an encoded record in place, because each heartbeat does so and encoding costs more than the write. The checksum is an XOR
+ * of all words, so it can be updated from the old and the new deadline.
+ */
 export function moveDeadline(record: DataView, deadlineMs: number): void {
   const deadline = BigInt(Math.floor(deadlineMs))
   const check = record.getBigUint64(RECORD_BYTES - 8, true) ^ record.getBigUint64(8, true) ^ deadline

@@ -1,6 +1,6 @@
 /**
- * An event of the DCS can come just before a wait for it begins, or be lost. So every wait here has a time limit, and a caller can also pass a
- * condition, which is checked without an event.
+ * Lets the HA cycle wait for a change in the DCS. The event can come just before the wait begins, or be lost. So every wait here has a time limit,
+ * and a caller can also pass a condition, which is checked without an event.
  */
 import { isLocked } from '../cluster/keys/view.ts'
 import { elapsedMs, later } from '../cluster/time.ts'

@@ -32,18 +32,21 @@ export class Gateway {
   }
 
   async call(request: Request, budget: Budget, effort: Effort): Promise<Answer> {
-    const answer = await this.#http.call(inHttp(request), budget, effort)
+    const answer = await this.#http.call(toHttpRequest(request), budget, effort)
     if (answer.kind === 'unreachable') return answer
     const { status, body, doubtful } = answer
     return { kind: 'answer', status, document: parseJson(body), doubtful }
   }
 
   stream(request: Request, signal: AbortSignal): Promise<HttpStream | string> {
-    return this.#http.stream(inHttp(request), signal)
+    return this.#http.stream(toHttpRequest(request), signal)
   }
 }
 
-/** A 401 is retried, because the token may have been replaced a moment ago. So is any answer with a Retry-After header, whatever its status. */
+/**
+ * Classifies an answer for the retry loop: `settled` is final, `not-now` was not carried out, and `unclear` may have been. A 401 is retried, because
+ * the token may have been replaced a moment ago. So is any answer with a Retry-After header, whatever its status.
+ */
 export function meaningOf(
   answer: Parameters<typeof usualMeaning>[0] & { readonly headers: Readonly<Record<string, string | undefined>> },
   retriable: readonly number[],
@@ -60,7 +63,7 @@ export function messageOf(document: Json | undefined): string {
   return typeof message === 'string' ? message.slice(0, 300) : ''
 }
 
-function inHttp({ method, path, query, body, metadata }: Request): Sent {
+function toHttpRequest({ method, path, query, body, metadata }: Request): Sent {
   const accept =
     metadata === undefined ? 'application/json' : `application/json;as=${metadata};g=meta.k8s.io;v=v1,application/json`
   const type = method === 'PATCH' ? 'application/strategic-merge-patch+json' : 'application/json'

@@ -1,3 +1,7 @@
+/*
+ * The interfaces through which the HA cycle reads and creates this member's data: the data directory, the bootstrap of a new cluster, and copies of
+ * another member (base backups or other replica methods).
+ */
 import type { ClusterSettings } from '../cluster/settings/settings.ts'
 import type { Lsn } from '../cluster/wal/lsn.ts'
 import type { WalSearch } from '../cluster/wal/missing-wal.ts'

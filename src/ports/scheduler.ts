@@ -1,3 +1,7 @@
+/*
+ * Runs the agent's background tasks, such as backups and certificate checks, beside the HA cycle. The table `TASKS` has each task's schedule, and the
+ * agent supplies a `Job`, the function that does the work.
+ */
 import { TASKS, type TaskName, type TaskSchedule } from '../cluster/background-tasks.ts'
 import type { MemberProblems, Reasoned } from '../cluster/reports/member-problem.ts'
 import { errorText } from '../cluster/text/error-text.ts'
@@ -6,13 +10,13 @@ import { type Clock, withBudget } from './clock.ts'
 import type { Log } from './log.ts'
 
 export interface TaskOutcome {
-  /** The next run waits for the task's backoff. */
+  /** The run has failed, so the next one waits for the task's backoff. */
   readonly failed?: boolean
   /** The pause before the next run. It overrides the task's interval in `TASKS`. */
   readonly nextMs?: number
   /** Runs again after this time, without waiting for a cycle. */
   readonly repeatMs?: number
-  /** The text for the task's problem code; `null` clears it. */
+  /** The problem that the member reports under the task's problem code. `null` clears it, and `undefined` leaves it as it is. */
   readonly problem?: Reasoned | string | null
 }
 
@@ -48,9 +52,9 @@ interface Task {
 }
 
 /**
- * Runs the tasks of `TASKS`. Invariant: a task has at most one run at a time, and its exception or hang affects no other task (but see
- * `blocksCycle`). The HA cycle drives the scheduler, so a task starts after the first cycle at which it is due, and an idle agent needs no extra
- * timers.
+ * Runs the tasks of `TASKS`. Invariant: a task has at most one run at a time, and its exception or hang affects no other task (except that the loop
+ * waits for a task with `blocksCycle`). The HA cycle drives the scheduler, so a task starts after the first cycle at which it is due, and an idle
+ * agent needs no extra timers.
  */
 export class Scheduler {
   readonly #parts: Parts

@@ -8,10 +8,10 @@ import { exists, syncDirectory } from './files.ts'
 import { processIds, signalProcess, titleOf, workingDirectoryOf } from './processes/process-table.ts'
 
 /** In a data directory these entries belong to one major version. All else is the administrator's: configuration, certificates, logs. */
-const OF_ONE_VERSION =
+const VERSION_SPECIFIC =
   /^(?:base|global|PG_VERSION|pg_(?:commit_ts|dynshmem|logical|multixact|notify|replslot|serial|snapshots|stat|stat_tmp|subtrans|tblspc|twophase|wal|xact)|pg_upgrade_output\.d|postmaster\.\w+|backup_(?:label|manifest).*|\w+\.signal)$/
 /** The programs that are killed if they still work in the folder. The shell of an administrator who looks around there does not match. */
-const CONVERTERS = /\b(?:postgres|initdb|pg_\w+|vacuumdb|psql)\b/
+const UPGRADE_PROGRAMS = /\b(?:postgres|initdb|pg_\w+|vacuumdb|psql)\b/
 const KILL_ROUNDS = 100
 const KILL_PAUSE_MS = 50
 
@@ -35,10 +35,10 @@ export class UpgradeFolder {
 
   /** Whether the upgrade folder exists. A folder of the same name without the entry `made-by-matriarch` is not the agent's, and is ignored. */
   get isThere(): boolean {
-    return existsSync(this.#mark)
+    return existsSync(this.#markerPath)
   }
 
-  get #mark(): string {
+  get #markerPath(): string {
     return join(this.path, 'made-by-matriarch')
   }
 
@@ -51,7 +51,7 @@ export class UpgradeFolder {
     await mkdir(this.path, { mode: 0o700, recursive: true })
     await checkOwnFolder(this.path)
     if ((await readdir(this.path)).length > 0) throw new Error(`${this.path} is in the way: move it away`)
-    await mkdir(this.#mark)
+    await mkdir(this.#markerPath)
     await this.#sync()
   }
 
@@ -63,26 +63,27 @@ export class UpgradeFolder {
 
   /**
    * Puts one of the two clusters in the place of the data directory, and removes this folder.
-   * @param decided system identifier of the new cluster that the DCS has accepted; `null`: none
+   * @param acceptedSystemId system identifier of the new cluster that the DCS has accepted; `null`: none
    */
-  async settle(decided: string | null, clock: Clock, signal: AbortSignal): Promise<void> {
+  async settle(acceptedSystemId: string | null, clock: Clock, signal: AbortSignal): Promise<void> {
     if (!this.isThere) return
     await checkOwnFolder(this.path)
-    await this.#endConverters(clock, signal)
+    await this.#killUpgradeProcesses(clock, signal)
     // Without `newData` the exchange is done. The old data must not come back then, because the new server may have changed their files through
     // hard links.
     if ((await exists(this.oldData)) && (await exists(this.newData))) {
-      const isDecided = decided !== null && (await peekSystemIdentifier(this.newData)) === decided
-      await (isDecided ? this.#useNew() : this.#useOld())
+      const isNewAccepted = acceptedSystemId !== null && (await peekSystemIdentifier(this.newData)) === acceptedSystemId
+      await (isNewAccepted ? this.#useNew() : this.#useOld())
       await this.#sync()
     }
     if ((await exists(this.oldData)) && (await peekSystemIdentifier(this.#dataDir)) === null)
       throw new Error(`${this.oldData} may have the only data: move it to ${this.#dataDir}, or delete it`)
-    const names = (await readdir(this.path)).filter((name) => name !== basename(this.#mark))
+    const names = (await readdir(this.path)).filter((name) => name !== basename(this.#markerPath))
     for (const name of names) await rm(join(this.path, name), { recursive: true, force: true })
     await rm(this.path, { recursive: true })
   }
 
+  /** Moves the old data back. `pg_upgrade --link` may have renamed their pg_control to pg_control.old, which is undone first. */
   async #useOld(): Promise<void> {
     const control = join(this.oldData, 'global', 'pg_control')
     if (!(await exists(control))) await rename(`${control}.old`, control)
@@ -90,9 +91,10 @@ export class UpgradeFolder {
     await rename(this.oldData, this.#dataDir)
   }
 
+  /** Moves the new data into place, together with the administrator's files from the old data directory. */
   async #useNew(): Promise<void> {
     for (const name of await readdir(this.oldData)) {
-      if (OF_ONE_VERSION.test(name)) continue
+      if (VERSION_SPECIFIC.test(name)) continue
       await rm(join(this.newData, name), { recursive: true, force: true })
       await rename(join(this.oldData, name), join(this.newData, name))
     }
@@ -116,13 +118,13 @@ export class UpgradeFolder {
     await symlink(disk, next)
   }
 
-  /** pg_upgrade and its servers outlive an agent that is killed. */
-  async #endConverters(clock: Clock, signal: AbortSignal): Promise<void> {
+  /** Kills pg_upgrade and its servers, which outlive an agent that was killed. */
+  async #killUpgradeProcesses(clock: Clock, signal: AbortSignal): Promise<void> {
     const inside = `${await realpath(this.path)}/`
-    const isConverter = (pid: number): boolean =>
-      `${workingDirectoryOf(pid)}/`.startsWith(inside) && CONVERTERS.test(titleOf(pid))
+    const isUpgradeProcess = (pid: number): boolean =>
+      `${workingDirectoryOf(pid)}/`.startsWith(inside) && UPGRADE_PROGRAMS.test(titleOf(pid))
     for (let round = 0; round < KILL_ROUNDS; round += 1) {
-      const found = processIds().filter(isConverter)
+      const found = processIds().filter(isUpgradeProcess)
       if (found.length === 0) return
       for (const pid of found) signalProcess(pid, 'SIGKILL')
       await clock.sleep(KILL_PAUSE_MS, signal)

@@ -13,8 +13,8 @@ import { clientRule, type NewCluster, replicationSettings } from './member-file.
 import type { InitOptions, ReplicationMode } from './options.ts'
 
 /*
- * Derives the files of a standby cluster from those of the cluster that it follows, which is called the first cluster. A swap is a later, planned
- * exchange of roles between the two. This module is pure.
+ * For `matriarch init --standby-of`: derives the files of a standby cluster from those of the cluster that it follows, which is called the first
+ * cluster. A swap is a later, planned exchange of roles between the two. This module is pure.
  */
 
 /** These dynamic settings are not copied. They hold the first cluster's own state, its replication slots or its backup plan. */
@@ -50,6 +50,7 @@ const ROLES = ['superuser', 'replication', 'rewind']
 
 const without = (object: JsonObject, keys: readonly string[]): JsonObject =>
   Object.fromEntries(Object.entries(object).filter(([key]) => !keys.includes(key)))
+/** The addresses of the first cluster's PostgreSQL hosts, as its pg_hba rules list them. */
 const serversOf = ({ dynamic }: FirstCluster): readonly string[] => hostsIn(rulesIn(dynamic))
 const portOf = (file: JsonObject, path: readonly string[], usual: number): number =>
   Number(splitHostPort(textAt(file, path), usual).port)
@@ -90,9 +91,9 @@ export function replicationOf(dynamic: JsonObject): ReplicationMode {
 }
 
 /**
- * The roles arrive with the data, so their passwords are the first cluster's. The REST passwords are shared too, so that the same tools and
- * routers reach both sites. Raft gets a new password, so that no agent can join the wrong group. `pg_ident` and the local parameters are copied
- * too, except those for archiving and the TLS files.
+ * Adapts the configuration file of a new member to the standby cluster. The roles arrive with the data, so their passwords are the first cluster's.
+ * The REST passwords are shared too, so that the same tools and routers reach both sites. Raft gets a new password, so that no agent can join the
+ * wrong group. `pg_ident` and the local parameters are copied too, except those for archiving and the TLS files.
  */
 export function standbyFile(file: JsonObject, cluster: NewCluster, first: FirstCluster): JsonObject {
   const login = (...path: string[]): JsonObject => {
@@ -117,9 +118,10 @@ function standbySettings(cluster: NewCluster, first: FirstCluster): JsonObject {
   const { hosts, clients, fastFailover, replication } = cluster
   const postgresql = sectionOf(first.dynamic, 'postgresql')
   const { create_replica_methods: methods } = postgresql
-  const fromBackup = (Array.isArray(methods) ? textItems(methods) : []).filter((name) => name !== 'basebackup')
+  const backupMethods = (Array.isArray(methods) ? textItems(methods) : []).filter((name) => name !== 'basebackup')
+  // In a merge patch, `null` removes a key.
   const unset = (keys: readonly string[]): JsonObject => Object.fromEntries(keys.map((key) => [key, null]))
-  const unarchived = ['parameters', 'recovery_conf'].map((name) => {
+  const withoutArchiving = ['parameters', 'recovery_conf'].map((name) => {
     const kept = without(sectionOf(postgresql, name), ARCHIVE_SETTINGS)
     return [name, Object.keys(kept).length > 0 ? unset(ARCHIVE_SETTINGS) : null] as const
   })
@@ -133,8 +135,8 @@ function standbySettings(cluster: NewCluster, first: FirstCluster): JsonObject {
     // `routing.required` is not copied, because a required router that serves only the first site would block every switchover.
     ...(isObject(first.dynamic['routing']) ? { routing: { required: null } } : {}),
     postgresql: {
-      ...unset(['create_replica_methods', ...fromBackup]),
-      ...Object.fromEntries(unarchived),
+      ...unset(['create_replica_methods', ...backupMethods]),
+      ...Object.fromEntries(withoutArchiving),
       pg_hba: rules.toSpliced(beforeRejects, 0, ...clients.map(clientRule).filter((rule) => !rules.includes(rule))),
     },
   })

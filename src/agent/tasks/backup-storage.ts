@@ -1,3 +1,7 @@
+/*
+ * Backups that the dynamic configuration asks for need a pgBackRest configuration file on every member. This file gives the task that writes it
+ * (backup/storage/) its facts about the member and the cluster, and detects archive settings of the user that conflict with the agent's.
+ */
 import { StorageKeeper } from '../../backup/storage/keeper.ts'
 import { isSystemIdentifier, leaderMember, lockOwner } from '../../cluster/keys/view.ts'
 import { parseBackupPlan } from '../../cluster/settings/backup-plan.ts'
@@ -22,7 +26,7 @@ interface Parts {
 const ARCHIVE_SETTINGS = `SELECT name, reset_val AS value, (sourcefile LIKE '%/postgresql.auto.conf') IS TRUE AS altered
 FROM pg_catalog.pg_settings WHERE name IN ('archive_mode', 'archive_command', 'archive_library')`
 /** These placeholder commands keep `archive_mode` on without an archive. */
-const DOES_NOTHING = /^(?:|:|(?:\/usr)?(?:\/bin\/)?true|cd \.|exit 0)$/
+const NO_OP_COMMAND = /^(?:|:|(?:\/usr)?(?:\/bin\/)?true|cd \.|exit 0)$/
 
 /** Builds the task that maintains pgBackRest's configuration file for this agent. */
 export function storageKeeper({ ha, config, server, log }: Parts): StorageKeeper {
@@ -54,12 +58,12 @@ export function storageKeeper({ ha, config, server, log }: Parts): StorageKeeper
         isPrivate: restapi.certfile !== null || isLoopback(hostOf(`http://${restapi.connectAddress}`)),
       }
     },
-    archiveMode: async (asked) => {
-      const mode = (await sql.rows(ARCHIVE_SETTINGS, [], asked))?.find(({ name }) => name === 'archive_mode')
+    archiveMode: async (signal) => {
+      const mode = (await sql.rows(ARCHIVE_SETTINGS, [], signal))?.find(({ name }) => name === 'archive_mode')
       return mode ? String(mode['value']) : null
     },
-    conflict: async (file, asked) => {
-      const rows = await sql.rows(ARCHIVE_SETTINGS, [], asked)
+    conflict: async (file, signal) => {
+      const rows = await sql.rows(ARCHIVE_SETTINGS, [], signal)
       if (!rows) return 'its PostgreSQL does not answer'
       const found = rows.map((row) => ({
         name: String(row['name']),
@@ -88,7 +92,7 @@ export function archivingConflict(
     commands.find(([name, value]) => {
       const text = textForm(value ?? '')
       const isOurs = text.includes(`/${file.split('/').at(-1)} `)
-      return /^(?:archive_command|archive_library|restore_command)$/.test(name) && !DOES_NOTHING.test(text) && !isOurs
+      return /^(?:archive_command|archive_library|restore_command)$/.test(name) && !NO_OP_COMMAND.test(text) && !isOurs
     }) ?? []
   if (foreignSetting)
     return `${foreignSetting} is set already, and is not replaced. Remove it, or configure backups by hand`

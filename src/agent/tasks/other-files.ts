@@ -12,7 +12,11 @@ export class OtherFiles {
   #last: { readonly at: Instant; bytes: number | null } = { at: LONG_AGO, bytes: null }
   #isMeasuring = false
 
-  /** @returns the result of the last measurement, or `null` if there is none yet */
+  /**
+   * Begins a measurement if one is due.
+   * @param hasWal the WAL is on the same disk as the data
+   * @returns the result of the last measurement, or `null` if there is none yet
+   */
   bytes(now: Instant, dataDir: string, hasWal: boolean): number | null {
     if (this.#isMeasuring || elapsedMs(this.#last.at, now) < EVERY_MS) return this.#last.bytes
     const next = { at: now, bytes: this.#last.bytes }

@@ -13,7 +13,7 @@ import type { Job, TaskOutcome } from '../../ports/scheduler.ts'
  * site is silent.
  */
 const ROUND_PAUSE_MS = 3000
-const OWN_LIMIT_MS = 2000
+const LOCAL_QUERY_LIMIT_MS = 2000
 
 type Scope = Pick<Ha, 'memory' | 'clock' | 'sql' | 'wake'>
 
@@ -25,7 +25,7 @@ export class OtherSite {
   readonly #ha: Scope
   readonly #servers: SiteServers
   /** The measurements so far. They start anew when `key` changes, which it does with this site's role or the list of servers. */
-  #term: { readonly key: string; readonly watch: OtherSiteWatch } | null = null
+  #measurements: { readonly key: string; readonly watch: OtherSiteWatch } | null = null
   /** The kind of each server's last answer. */
   #lastAnswerKinds = ''
 
@@ -36,10 +36,13 @@ export class OtherSite {
 
   readonly job: Job = { run: (signal) => this.#round(signal) }
 
-  /** Answers from memory. Measurements from before a promotion or a demotion do not count. */
+  /**
+   * Answers from memory. Measurements from before a promotion or a demotion do not count. `closure` says why this site would start no primary after a
+   * restart.
+   */
   readonly report = (): OtherSiteReport | null => {
     const now = this.#ha.clock.now()
-    const report = this.#term?.key === this.#whomToAsk()?.key ? this.#term?.watch.report(now) : null
+    const report = this.#measurements?.key === this.#whomToAsk()?.key ? this.#measurements?.watch.report(now) : null
     return report ? { ...report, closure: closureAhead(this.#ha.memory, now) } : null
   }
 
@@ -60,26 +63,27 @@ export class OtherSite {
 
   async #round(signal: AbortSignal): Promise<TaskOutcome> {
     const { memory, clock, sql } = this.#ha
-    const subject = this.#whomToAsk()
-    if (!subject) {
-      this.#term = null
+    const targets = this.#whomToAsk()
+    if (!targets) {
+      this.#measurements = null
       await this.#servers.ask([], signal)
       return {}
     }
-    const { key, partner, servers } = subject
+    const { key, partner, servers } = targets
     const source = memory.settings.standbyCluster
-    const term = this.#term?.key === key ? this.#term : { key, watch: new OtherSiteWatch(source !== null) }
-    this.#term = term
+    const measurements =
+      this.#measurements?.key === key ? this.#measurements : { key, watch: new OtherSiteWatch(source !== null) }
+    this.#measurements = measurements
     const at = clock.now()
     // In either site, the primary's WAL position is read before the standby's, so that WAL written in between does not count as lag.
-    const before = source ? null : await this.#look(signal)
+    const before = source ? null : await this.#observeLocalServer(signal)
     const answers = await this.#servers.ask(servers, signal)
-    const after = source ? await this.#look(signal) : null
+    const after = source ? await this.#observeLocalServer(signal) : null
     const kinds = answers.map(({ address, kind }) => `${address} ${kind}`).join()
     if (kinds !== this.#lastAnswerKinds) notePartnerChange(this.#ha)
     this.#lastAnswerKinds = kinds
     const members = (memory.store.lockedView?.members ?? []).map(({ name }) => name)
-    term.watch.note({
+    measurements.watch.note({
       at,
       systemIdentifier: memory.bootstrap.systemIdentifier,
       major: Math.floor(sql.serverVersion / 10_000),
@@ -90,13 +94,17 @@ export class OtherSite {
     return { repeatMs: ROUND_PAUSE_MS }
   }
 
-  async #look(signal: AbortSignal): Promise<Observation | null> {
+  async #observeLocalServer(signal: AbortSignal): Promise<Observation | null> {
     const { clock, sql } = this.#ha
-    const outcome = await withBudget(clock, OWN_LIMIT_MS, signal, (budget) => sql.look(budget.signal))
+    const outcome = await withBudget(clock, LOCAL_QUERY_LIMIT_MS, signal, (budget) => sql.look(budget.signal))
     return outcome.kind === 'observed' ? outcome.observation : null
   }
 }
 
+/**
+ * Describes the standby leader's end of the stream between the sites. The stream is `missing` if it should exist and does not, and `optional` if its
+ * absence is no fault. `heard` is a value that changes whenever the other site sends something.
+ */
 function standbyEnd(seen: Observation | null, hasHost: boolean): OwnEnd | null {
   if (!seen?.inRecovery) return null
   const isStreaming = seen.walReceiver?.status === 'streaming'

@@ -14,7 +14,7 @@ const PAUSE_MS = { passed: 30_000, failed: 2000 }
  * How long a request waits for a new check of a port that has failed. A repaired port answers in this time, so `status` does not report an
  * outdated fault.
  */
-const PATIENCE_MS = 200
+const RECHECK_WAIT_MS = 200
 
 interface Parts {
   readonly ha: Pick<Ha, 'name' | 'clock' | 'memory'>
@@ -23,8 +23,8 @@ interface Parts {
 }
 
 /**
- * Checks that this member can reach the other members' ports. Standbys talk to each other only in a failover, so a firewall between them would
- * otherwise stay hidden until then. It does not log in to PostgreSQL, so it finds no fault in `pg_hba` or a password.
+ * Checks that this standby can reach the REST and PostgreSQL ports of the other standbys. Standbys talk to each other only in a failover, so a
+ * firewall between them would otherwise stay hidden until then. It does not log in to PostgreSQL, so it finds no fault in `pg_hba` or a password.
  */
 export class PeerPorts {
   readonly #parts: Parts
@@ -40,7 +40,7 @@ export class PeerPorts {
   async unreached(): Promise<readonly UnreachedPort[]> {
     const { ha, signal } = this.#parts
     const checked = this.check()
-    if (this.#unreached.length > 0) await Promise.race([checked, ha.clock.sleep(PATIENCE_MS, signal)])
+    if (this.#unreached.length > 0) await Promise.race([checked, ha.clock.sleep(RECHECK_WAIT_MS, signal)])
     return this.#unreached
   }
 

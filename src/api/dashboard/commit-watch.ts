@@ -11,8 +11,8 @@ export interface Stuck {
 }
 
 /**
- * Detects stuck commits: clients wait for a commit, and the flushed WAL or the position that a synchronous standby has confirmed does not move
- * between two observations. They must be further apart than a normal wait lasts.
+ * Detects stuck commits for `status` and the dashboard. Commits are stuck if clients wait for one, and the awaited WAL position has stood still for
+ * longer than a normal wait lasts. That position is the local flush, or what a synchronous standby has confirmed.
  */
 export class CommitWatch {
   /** `mark` is what the commits wait for, with its WAL position. `since` is when that was first seen. */

@@ -1,3 +1,6 @@
+/*
+ * The REST routes of the web dashboard. The page asks one member, which forwards the requests that concern another member.
+ */
 import type { Handler, ReadingCall, ReadingHandler } from '../call.ts'
 import { journal } from '../endpoints/journal-page.ts'
 import { healthCheck } from '../endpoints/reading.ts'
@@ -91,10 +94,10 @@ const ACTIONS: Readonly<Record<string, { readonly method: 'POST' | 'DELETE'; rea
 /** `POST /dashboard?member=…&action=…` forwards an action, which the target receives like any request from a member. */
 export const act: Handler = async (request, call) => {
   const [member, action] = [request.query.get('member') ?? '', request.query.get('action') ?? '']
-  const order = Object.hasOwn(ACTIONS, action) ? ACTIONS[action] : undefined
+  const route = Object.hasOwn(ACTIONS, action) ? ACTIONS[action] : undefined
   if (request.path !== '/dashboard') return unsupportedMethod(request.method)
-  if (!order) return errorPage(400)
+  if (!route) return errorPage(400)
   if (request.body.kind === 'too-large') return errorPage(413)
   const body = request.body.kind === 'bytes' ? { body: Buffer.from(request.body.bytes).toString('utf8') } : {}
-  return passedOn(call, member, { ...order, ...body }, ACTION_LIMIT_MS)
+  return passedOn(call, member, { ...route, ...body }, ACTION_LIMIT_MS)
 }

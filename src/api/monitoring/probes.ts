@@ -1,3 +1,6 @@
+/*
+ * The answers of the REST endpoints `/liveness` and `/readiness`.
+ */
 import { parseInteger } from '../../cluster/text/values.ts'
 import type { Instant } from '../../cluster/time.ts'
 import { maxLsn } from '../../cluster/wal/lsn.ts'

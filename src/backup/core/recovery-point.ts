@@ -1,3 +1,6 @@
+/*
+ * Chooses the backup for a point-in-time recovery (PITR) whose target is an LSN or a named restore point.
+ */
 import { type Lsn, parseLsn, printLsn } from '../../cluster/wal/lsn.ts'
 import { readPitr } from '../../cluster/wal/pitr-reason.ts'
 import type { Timeline } from '../../cluster/wal/timeline.ts'

@@ -33,6 +33,8 @@ export function damagedSegments(backups: readonly Backup[]): readonly string[] {
  * failure until it passes a test itself.
  */
 export function soundBackups(backups: readonly Backup[]): readonly Backup[] {
+  // Whether the previous backup was sound, for each of the two values of `isInOtherRepository`: a chain of incremental backups stays in one
+  // repository.
   const isLastSound = new Map<boolean, boolean>()
   return backups.filter((backup) => {
     const { test, type, isInOtherRepository = false } = backup

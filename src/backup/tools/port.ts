@@ -28,6 +28,7 @@ export type RecoveryEnd =
   | RecoveryPoint
   | { readonly kind: 'newest' | 'consistent' }
 
+/** The fields by which a tool finds one backup. */
 export type WhichBackup = Pick<Backup, 'label' | 'onlyRepository' | 'gapAt'>
 
 export interface RestoreRequest {
@@ -49,7 +50,7 @@ export interface LeaderFiles {
   readonly timeline: Timeline
 }
 
-/** What the scheduler and the commands need from a backup tool. */
+/** The common interface of the backup tools, pgBackRest and WAL-G, as the scheduler and the commands use them. */
 export interface BackupTool {
   readonly name: BackupToolName
   /** The name of the cluster in the repository. WAL-G has one cluster for each prefix, so there the name appears only in messages. */
@@ -57,6 +58,7 @@ export interface BackupTool {
   /** The command by which a user runs the tool. Messages that give advice quote it. */
   readonly command?: readonly string[]
   readonly archive: ArchiveFiles
+  /** The files in the repository that record which cluster writes to it. */
   readonly writers: WriterFiles
   /** @param major selects the backups from before an upgrade, if one repository has several versions */
   list(signal: AbortSignal, major?: string): Promise<RepositoryOutcome>

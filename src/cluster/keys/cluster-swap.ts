@@ -3,11 +3,12 @@ import { type Lsn, parseLsn } from '../wal/lsn.ts'
 import { parseTimeline, type Timeline } from '../wal/timeline.ts'
 
 /**
- * The section `cluster_swap` of the dynamic configuration, which both clusters have while they swap their roles.
+ * The section `cluster_swap` of the dynamic configuration, which a primary cluster and its standby cluster both have while they exchange their roles
+ * (`matriarchctl swap-clusters`).
  *
- * The source, the primary cluster, goes from `prepared` to `demoted`. The target goes from `prepared` to either `promoted` or
- * `aborted`, by one compare-and-set in its own DCS. That write decides the swap: the target is promoted only after the source's
- * primary has published its shutdown checkpoint, and the source is promoted again only after `aborted`.
+ * The source, the primary cluster, goes from `prepared` to `demoted`. The target goes from `prepared` to either `promoted` or `aborted`, by one
+ * compare-and-set in its own DCS. That write decides the swap: the target is promoted only after the source's primary has published its shutdown
+ * checkpoint, and the source is promoted again only after `aborted`.
  */
 export interface ClusterSwap {
   readonly id: string

@@ -1,6 +1,6 @@
 /**
  * A logical replication slot can be lost in a failover, and its consumer would then miss changes without noticing. So the leader keeps a record of
- * each such slot in the `status` key, and each member publishes which slots it could serve. A slot has a gap when its consumer can no longer get
+ * each such slot in the DCS key `status`, and each member publishes which slots it could serve. A slot has a gap when its consumer can no longer get
  * every change.
  */
 import { isObject, type Json, type JsonObject, parseJson } from '../text/json.ts'

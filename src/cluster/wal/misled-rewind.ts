@@ -29,7 +29,7 @@ export function misleadsRewind(target: Ancestry, source: Ancestry): boolean {
   )
 }
 
-/** The timelines as pg_rewind compares them. */
+/** Lists a server's timelines as pg_rewind compares them: each with the LSN at which it begins according to the history file. */
 function timelinesOf({
   timeline,
   history,

@@ -1,3 +1,8 @@
+/*
+ * The table of the configuration keys for each kind of DCS. The reference page, the schema and `--validate-config` are all derived from it. A row has
+ * a key's description and its options, where `otherwise` is a default in words. The second argument of `section` says what a change needs: a
+ * `reload`, or a restart of the `agent`.
+ */
 import {
   boolean,
   dictionary,

@@ -24,7 +24,10 @@ export interface CertificateUse {
 }
 
 export interface CertificateFinding extends Pick<Problem, 'key' | 'message'> {
-  /** `error` means that the server cannot start or the members cannot connect. `doubt` means that this depends on the other hosts' files. */
+  /**
+   * `error` means that the server cannot start or the members cannot connect. `doubt` means that this depends on the other hosts' files.
+   * `expiry` means that a certificate expires soon, or has expired where no member verifies it.
+   */
   readonly kind: 'error' | 'doubt' | 'expiry'
 }
 
@@ -131,17 +134,18 @@ export function judgeCertificates(
     if (text === undefined) continue
     const chain = certificatesIn(text)
     const authorities = texts.get(use.authorityFile)
-    const anchor = authorities === undefined ? undefined : signingAuthority(chain, certificatesIn(authorities))
-    const dated = [
+    // `undefined` means that there is no CA file to check against, and `null` that no CA in it has signed the certificate.
+    const signingCa = authorities === undefined ? undefined : signingAuthority(chain, certificatesIn(authorities))
+    const expiring = [
       ...chain.slice(0, 1).map((one) => ({ one, file: use.file })),
-      ...(anchor ? [{ one: anchor, file: use.authorityFile }] : []),
+      ...(signingCa ? [{ one: signingCa, file: use.authorityFile }] : []),
     ]
-    for (const { one, file } of dated)
+    for (const { one, file } of expiring)
       expiries.set(file, Math.min(Date.parse(one.validTo), expiries.get(file) ?? Number.POSITIVE_INFINITY))
     const found = [
-      ...faults(use, chain, texts),
-      ...(anchor === null ? [doubt(`${use.file} is not signed by a CA in ${use.authorityFile}`)] : []),
-      ...dated.flatMap(({ one, file }) => validityFinding(one, file, use.authorityFile !== '', nowMs) ?? []),
+      ...keyAndNameFaults(use, chain, texts),
+      ...(signingCa === null ? [possibleFault(`${use.file} is not signed by a CA in ${use.authorityFile}`)] : []),
+      ...expiring.flatMap(({ one, file }) => validityFinding(one, file, use.authorityFile !== '', nowMs) ?? []),
     ]
     for (const one of found)
       if (findings.get(one.message)?.kind !== 'error') findings.set(one.message, { key: use.setting, ...one })
@@ -151,15 +155,15 @@ export function judgeCertificates(
 
 export type Fault = Omit<CertificateFinding, 'key'>
 const error = (message: string): Fault => ({ kind: 'error', message })
-const doubt = (message: string): Fault => ({ kind: 'doubt', message })
+const possibleFault = (message: string): Fault => ({ kind: 'doubt', message })
 
-function faults(use: CertificateUse, [own]: readonly X509Certificate[], texts: FileTexts): readonly Fault[] {
+function keyAndNameFaults(use: CertificateUse, [own]: readonly X509Certificate[], texts: FileTexts): readonly Fault[] {
   const { file, keyFile, hosts } = use
-  if (!own) return [doubt(`${file} holds no certificate in PEM format`)]
+  if (!own) return [possibleFault(`${file} holds no certificate in PEM format`)]
   const isPostgres = use.setting === POSTGRES_SETTING
   const missing = hosts.filter((host) => !hasName(own, host, isPostgres))
   // A name that a REST server's certificate lacks is no error, because only matriarchctl checks that name, and agents do not.
-  const lacking = (isPostgres ? error : doubt)(
+  const lacking = (isPostgres ? error : possibleFault)(
     `${file} is not valid for ${missing.join(' and ')}; its names are ${own.subjectAltName ?? own.subject}`,
   )
   return [
@@ -188,10 +192,10 @@ function signingAuthority(
   chain: readonly X509Certificate[],
   authorities: readonly X509Certificate[],
 ): X509Certificate | null {
-  const vouching = authorities.filter((authority) =>
+  const signers = authorities.filter((authority) =>
     chain.some((one) => one.raw.equals(authority.raw) || isSignedBy(one, authority)),
   )
-  return vouching.toSorted((a, b) => Date.parse(b.validTo) - Date.parse(a.validTo))[0] ?? null
+  return signers.toSorted((a, b) => Date.parse(b.validTo) - Date.parse(a.validTo))[0] ?? null
 }
 
 export function isSignedBy(certificate: X509Certificate, authority: X509Certificate): boolean {
@@ -204,7 +208,7 @@ export function validityFinding(one: X509Certificate, file: string, isVerified: 
   const day = (ms: number): string => `${new Date(ms).toISOString().slice(0, 16).replace('T', ' ')} UTC`
   const kind = isVerified ? 'error' : 'expiry'
   if (untilMs <= nowMs) return { kind, message: `the certificate in ${file} expired on ${day(untilMs)}` }
-  if (fromMs > nowMs) return doubt(`the certificate in ${file} is not valid before ${day(fromMs)}`)
+  if (fromMs > nowMs) return possibleFault(`the certificate in ${file} is not valid before ${day(fromMs)}`)
   const isSoon = untilMs - nowMs <= Math.min(WARNING_MS, (untilMs - fromMs) * WARNING_SHARE)
   return isSoon ? { kind: 'expiry', message: `the certificate in ${file} expires on ${day(untilMs)}` } : null
 }

@@ -1,3 +1,7 @@
+/*
+ * The checks of network addresses for `--validate-config`. A `Check` returns the issues of one value, and `described` attaches the JSON Schema of the
+ * values that it accepts. `world` makes the real connection attempts.
+ */
 import { isIPv4, isIPv6 } from 'node:net'
 import { isOneHost, ONE_HOST, splitHostPort } from '../../cluster/text/host-port.ts'
 import type { Json } from '../../cluster/text/json.ts'

@@ -12,7 +12,7 @@ interface Login {
   readonly addresses: readonly string[]
 }
 
-const EVERYWHERE = ['*', '0.0.0.0', 'localhost', '127.0.0.1']
+const INCLUDES_LOOPBACK = ['*', '0.0.0.0', 'localhost', '127.0.0.1']
 
 /**
  * Checks whether the rules of pg_hba.conf lock the agent out of its own server. A rule that cannot be judged here (host names, groups,
@@ -23,6 +23,7 @@ const EVERYWHERE = ['*', '0.0.0.0', 'localhost', '127.0.0.1']
 export function lockedOut(rules: readonly Json[], postgresql: JsonObject): string | null {
   const login = ownLogin(postgresql)
   if (login === null || rules.length === 0) return null
+  // A rule that is no string becomes a quote, which `isLetIn` treats as a rule that cannot be judged.
   const lines = rules.map((rule) => (typeof rule === 'string' ? rule.replace(/#.*$/s, '').trim() : '"'))
   const from = login.addresses.length === 0 ? [null] : login.addresses
   if (from.some((address) => isLetIn(lines, login, address))) return null
@@ -48,7 +49,7 @@ function ownLogin(postgresql: JsonObject): Login | null {
   const hosts = splitHostPort(listen, null)
     .host.split(',')
     .map((host) => host.trim().toLowerCase())
-  if (hosts.some((host) => EVERYWHERE.includes(host))) return { ...login, addresses: ['127.0.0.1', '::1'] }
+  if (hosts.some((host) => INCLUDES_LOOPBACK.includes(host))) return { ...login, addresses: ['127.0.0.1', '::1'] }
   const [first = ''] = hosts
   return isIP(first) === 0 || first === '::' ? null : { ...login, addresses: [first] }
 }

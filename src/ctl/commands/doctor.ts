@@ -1,3 +1,7 @@
+/*
+ * `matriarchctl doctor` finds faults that do no harm now, but would spoil a failover or a restore. It asks each agent for a checkup, a report on its
+ * host and its server, and prints what diagnostics/doctor/ concludes from these reports and from the cluster's state.
+ */
 import { raftAddressOf } from '../../cluster/keys/member.ts'
 import { type JsonObject, parseJson } from '../../cluster/text/json.ts'
 import { inOneLine } from '../../cluster/text/values.ts'
@@ -32,20 +36,22 @@ export default defineCommand({
     const scope = clusterName(session, args.cluster)
     const ignored = options.ignore?.split(',') ?? []
     const expected = [...new Set(options.members?.split(',').map((name) => name.trim()))].filter(Boolean)
-    const { members, all, fastFailover } = await examine(
+    const { members, all, fastFailover } = await gatherFindings(
       session,
       scope,
       groupOrConfigured(session, options.group),
       expected,
     )
+    // `formerCode` is a code that the finding had in an earlier release, which `--ignore` still accepts.
     const isIgnored = ({ code, formerCode = code }: Finding): boolean =>
       ignored.includes(code) || ignored.includes(formerCode)
+    // If no agent could be asked, the one finding that says so cannot be ignored.
     const findings = all.filter((one) => members.length === 0 || !isIgnored(one))
     session.exitWith(EXIT[findings[0]?.severity ?? 'note'])
     session.terminal.write(
       options.json
         ? `${JSON.stringify({ scope, members, findings: findings.map(findingDocument), fastFailover }, null, 2)}\n`
-        : screen(scope, members, findings, session.terminal.width) +
+        : findingsText(scope, members, findings, session.terminal.width) +
             fastFailoverText(fastFailover, session.terminal.width),
     )
   },
@@ -55,7 +61,7 @@ function findingDocument({ code, severity, member, text, todo }: Finding): JsonO
   return { code, severity, member, text, remedy: todo }
 }
 
-async function examine(
+async function gatherFindings(
   session: Session,
   scope: string,
   group: number | null,
@@ -112,7 +118,7 @@ function fastFailoverText(fastFailover: string | undefined, width = 80): string 
   return fastFailover ? `\n${wrap(`Fast failover is ${fastFailover}.`, Math.max(40, width), '').join('\n')}\n` : ''
 }
 
-function screen(scope: string, members: readonly string[], findings: readonly Finding[], width = 80): string {
+function findingsText(scope: string, members: readonly string[], findings: readonly Finding[], width = 80): string {
   const count = findings.length === 1 ? '1 finding' : `${findings.length || 'no'} findings`
   const wrapped = (words: string, indent: string): string[] => wrap(words, Math.max(40, width) - indent.length, indent)
   return `${[

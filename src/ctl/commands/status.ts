@@ -19,8 +19,8 @@ import { WATCH_OPTIONS, watched } from '../term/watch.ts'
 import { readJournals } from '../why/journals.ts'
 
 /** A DBA who was paged wants to see the incidents of the last day. */
-const STORY_SINCE_MS = 24 * 3_600_000
-const STORY_LIMIT_MS = 2_000
+const INCIDENT_WINDOW_MS = 24 * 3_600_000
+const JOURNAL_LIMIT_MS = 2_000
 
 /** `matriarchctl status`, the overview that a DBA who was paged reads first. */
 export default defineCommand({
@@ -48,31 +48,33 @@ export default defineCommand({
       }
       // The journals are read again only when something has changed, not at each refresh of `--watch`.
       const of = `${reported.verdict.code} ${reported.lockOwner} ${reported.problems.length}`
-      if (incidents?.of !== of) incidents = { of, stories: await storiesOf(session, reported) }
+      if (incidents?.of !== of) incidents = { of, stories: await readIncidents(session, reported) }
       const ofWorkers = coversWorkers ? await workerProblems(session, name) : []
       const state = { ...reported, problems: [...withUnacknowledged(reported, incidents.stories), ...ofWorkers] }
-      const recent = incidents.stories.filter(({ until }) => until >= state.at - STORY_SINCE_MS)
+      const recent = incidents.stories.filter(({ until }) => until >= state.at - INCIDENT_WINDOW_MS)
       // While the cluster works as intended, incidents in which a member merely stayed out of an election are not shown.
       const last = lastThatMatters(
         isAsIntended(state.verdict) ? recent.filter((one) => !isAboutStandingBack(one)) : recent,
       )
       session.exitWith(exitCode(state))
-      const extent = group === null ? '' : `This is Citus group ${group}; --group shows another.\n`
-      if (!options.json) return statusScreen(state, last, session.terminal.width) + extent + noDcsAccessNotice(session)
+      const groupNotice = group === null ? '' : `This is Citus group ${group}; --group shows another.\n`
+      if (!options.json)
+        return statusScreen(state, last, session.terminal.width) + groupNotice + noDcsAccessNotice(session)
       return `${JSON.stringify({ ...state, last: last && storyDocument(last), ...noDcsAccessField(session) }, null, 2)}\n`
     }
     await watched(session, options, render, { clears: true })
   },
 })
 
+/** The output if no agent's REST API could be asked. */
 function unknownText(
   session: Session,
   scope: string,
-  unasked: readonly string[],
+  restFailures: readonly string[],
   raft: RaftTrouble | null,
   asJson: boolean,
 ): string {
-  const failed = raft ? [...unasked, raft.text] : unasked
+  const failed = raft ? [...restFailures, raft.text] : restFailures
   if (asJson)
     return `${JSON.stringify({ scope, verdict: { code: 'not-known' }, failed, ...noDcsAccessField(session) }, null, 2)}\n`
   // The verdict is not NO PRIMARY, because a primary may run among the Raft voters that this agent cannot reach.
@@ -80,7 +82,7 @@ function unknownText(
     return `${scope}: NOT KNOWN. The agent at ${raft.waitingAgent} runs, and waits for its Raft group.
 ${raft.text}
 These requests failed:
-${unasked.map((one) => `  ${one}\n`).join('')}`
+${restFailures.map((one) => `  ${one}\n`).join('')}`
   const lines = [`${scope}: NOT KNOWN. No agent of this cluster could be asked:`, ...failed.map((one) => `  ${one}`)]
   return `${lines.join('\n')}
 PostgreSQL may run without its agent. On the host of a member: systemctl status matriarch
@@ -88,11 +90,11 @@ To ask another member, run this on its host, or name its configuration file with
 ${noDcsAccessNotice(session)}`
 }
 
-async function storiesOf(session: Session, { members, problems, at }: ClusterState): Promise<readonly Story[]> {
+async function readIncidents(session: Session, { members, problems, at }: ClusterState): Promise<readonly Story[]> {
   // If diverged commits are reported, the whole journal is read. It tells whether those commits waited for a standby, and that may have been
   // journalled long ago.
-  const sinceMs = problems.some(isAboutDivergedCommits) ? null : at - STORY_SINCE_MS
+  const sinceMs = problems.some(isAboutDivergedCommits) ? null : at - INCIDENT_WINDOW_MS
   const answering = members.filter(({ answers }) => answers)
-  const { journals } = await readJournals(session, answering, sinceMs, STORY_LIMIT_MS)
+  const { journals } = await readJournals(session, answering, sinceMs, JOURNAL_LIMIT_MS)
   return findStories(mergedEvents(journals))
 }

@@ -1,4 +1,7 @@
-/** Judges a drill: it holds the findings against the limits that the user has set, such as `--max-outage` and `--max-lost`. */
+/**
+ * Judges a failover drill. It compares what the drill's clients have measured (`Findings`) with the user's limits, such as `--max-outage` and
+ * `--max-lost`.
+ */
 
 import type { StoryTime } from '../../diagnostics/incidents/reasons.ts'
 import type { Forecast } from '../../diagnostics/status/forecast/forecast.ts'
@@ -28,6 +31,7 @@ export interface Circumstances {
   readonly durationMs: number
   readonly version: string
   readonly fault: 'switchover' | 'command' | 'manual'
+  /** Why the drill ended: the cluster was healthy again, the user pressed Ctrl-C, or `--timeout` ran out. */
   readonly ending: 'healed' | 'interrupted' | 'timeout'
   readonly replication: string
   readonly synchronousCommit: string
@@ -43,7 +47,7 @@ export interface Circumstances {
   readonly finalRows: { readonly member: string | null; readonly unreadBecause: string | null }
   readonly events: readonly DrillEvent[]
   readonly limits: Limits
-  /** What the drill could not see, if it ran with the router's file. */
+  /** What the drill could not observe because it ran with the configuration file of a router, which gives no access to the DCS. */
   readonly unseen?: string
 }
 
@@ -76,10 +80,10 @@ function verdictOf({ limits, ending, mishaps }: Circumstances, findings: Finding
   const longest = (outages: readonly Outage[]): number => Math.max(0, ...outages.map(({ ms }) => ms))
   const all = [findings.outage, ...findings.outages, findings.applicationOutage ?? []].flat()
   // An outage during which the drill's own host was cut off proves nothing about the cluster.
-  const seen = all.filter(({ fromMs, toMs }) => !cutOff.some((span) => span.fromMs < toMs && span.toMs > fromMs))
-  if (limits.outageMs !== null && longest(seen) > limits.outageMs)
+  const conclusive = all.filter(({ fromMs, toMs }) => !cutOff.some((span) => span.fromMs < toMs && span.toMs > fromMs))
+  if (limits.outageMs !== null && longest(conclusive) > limits.outageMs)
     failures.push(
-      `No commit succeeded for ${seconds(longest(seen))}, and --max-outage allows ${seconds(limits.outageMs)}.`,
+      `No commit succeeded for ${seconds(longest(conclusive))}, and --max-outage allows ${seconds(limits.outageMs)}.`,
     )
   if (cutOff.length > 0) uncertainties.push("The drill's own host may have been cut off.")
   // If the cluster never healed, its recovery time counts until the end of the drill, which is a lower bound.

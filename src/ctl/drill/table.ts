@@ -1,5 +1,6 @@
-// The drill's table, and every statement on it. `insert` and `probe` qualify PostgreSQL's functions and catalogs with their schema, because they
-// also run through the application's address, where connections keep their own search_path. Direct connections set it to pg_catalog (plan.ts).
+// `matriarchctl drill` measures an outage by writing numbered rows into a table of its own, and afterwards checks that no acknowledged row is lost.
+// This file has that table, and every statement on it. `insert` and `probe` qualify PostgreSQL's functions and catalogs with their schema, because
+// they also run through the application's address, where connections keep their own search_path. Direct connections set it to pg_catalog (plan.ts).
 import { DRILL_TABLE_PREFIX } from '../../cluster/drill-table.ts'
 import { askServer, type Link, type Rows } from '../sql/ask.ts'
 import type { Keywords, SqlFailure } from '../sql/client.ts'
@@ -8,7 +9,7 @@ import type { Keywords, SqlFailure } from '../sql/client.ts'
  * SQL that identifies the server by its timeline and start time. A promotion changes the timeline, and two servers on one timeline differ in their
  * start times.
  */
-const SERVER = `pg_catalog.concat(pg_catalog.left(pg_catalog.pg_walfile_name(pg_catalog.pg_current_wal_lsn()), 8), '/',
+const SERVER_ID = `pg_catalog.concat(pg_catalog.left(pg_catalog.pg_walfile_name(pg_catalog.pg_current_wal_lsn()), 8), '/',
   pg_catalog.encode(pg_catalog.timestamptz_send(pg_catalog.pg_postmaster_start_time()), 'hex'))`
 
 export class DrillTable {
@@ -19,27 +20,27 @@ export class DrillTable {
    * An SQL fragment that selects the locks of the unfinished commits on this table. A commit keeps its lock while it waits for a standby, even
    * after its client has gone.
    */
-  readonly #commits: string
+  readonly #pendingCommitLocks: string
 
   /** @param id the unique part of the table's name: letters and digits that no other drill uses */
   constructor(link: Link, id: string, schema = 'public') {
     this.#link = link
     this.name = `${schema}.${DRILL_TABLE_PREFIX}${id}`
-    this.#commits = `pg_catalog.pg_locks WHERE relation = '${this.name}'::pg_catalog.regclass::pg_catalog.oid AND mode = 'RowExclusiveLock'
+    this.#pendingCommitLocks = `pg_catalog.pg_locks WHERE relation = '${this.name}'::pg_catalog.regclass::pg_catalog.oid AND mode = 'RowExclusiveLock'
       AND database = (SELECT oid FROM pg_catalog.pg_database WHERE datname = pg_catalog.current_database())`
   }
 
   insert(seq: number, sentAt: number): string {
-    return `INSERT INTO ${this.name} VALUES (${seq}, ${Math.floor(sentAt)}, ${SERVER}) RETURNING server`
+    return `INSERT INTO ${this.name} VALUES (${seq}, ${Math.floor(sentAt)}, ${SERVER_ID}) RETURNING server`
   }
 
   /**
-   * SQL that asks whether the server is a standby, and for the newest row. An INSERT would reveal a standby too, but would fill its log with
-   * errors.
+   * SQL that asks whether the server is a standby or read-only, how many commits on this table are unfinished, and for the newest row. An INSERT
+   * would reveal a standby too, but would fill its log with errors.
    */
   get probe(): string {
     return `SELECT pg_catalog.pg_is_in_recovery(), pg_catalog.current_setting('transaction_read_only'),
-      CASE pg_catalog.current_setting('transaction_read_only') WHEN 'off' THEN (SELECT pg_catalog.count(*) FROM ${this.#commits}) END, server, sent_ms
+      CASE pg_catalog.current_setting('transaction_read_only') WHEN 'off' THEN (SELECT pg_catalog.count(*) FROM ${this.#pendingCommitLocks}) END, server, sent_ms
       FROM (SELECT) one LEFT JOIN (SELECT server, sent_ms FROM ${this.name} ORDER BY seq DESC LIMIT 1) newest ON true`
   }
 
@@ -76,7 +77,11 @@ export class DrillTable {
     const drop = `SET LOCAL synchronous_commit = local; SET LOCAL lock_timeout = '2s'; DROP TABLE IF EXISTS ${this.name}`
     let answer = await askServer(this.#link, primary, drop)
     if ('kind' in answer && answer.sqlState === '55P03')
-      answer = await askServer(this.#link, primary, `SELECT pg_terminate_backend(pid) FROM ${this.#commits}; ${drop}`)
+      answer = await askServer(
+        this.#link,
+        primary,
+        `SELECT pg_terminate_backend(pid) FROM ${this.#pendingCommitLocks}; ${drop}`,
+      )
     return 'kind' in answer ? answer : null
   }
 }

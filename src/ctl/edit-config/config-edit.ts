@@ -1,3 +1,6 @@
+/*
+ * Applies the options of `matriarchctl edit-config` to the dynamic configuration. A value of null removes its key.
+ */
 import { isObject, type Json, type JsonObject } from '../../cluster/text/json.ts'
 import { mergePatch } from '../../config/merge.ts'
 import { parseYaml } from '../../config/yaml/yaml.ts'

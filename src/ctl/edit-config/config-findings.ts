@@ -19,21 +19,21 @@ export interface ServerParameter {
 
 /**
  * Finds only the faults that the change introduces, so that an older fault does not block it.
- * @param ofServer asks the cluster's PostgreSQL which of these parameter names it knows
+ * @param askServer asks the cluster's PostgreSQL which of these parameter names it knows
  */
 export async function newFindings(
   before: JsonObject,
   after: JsonObject,
-  ofServer: (names: readonly string[]) => Promise<readonly ServerParameter[]>,
+  askServer: (names: readonly string[]) => Promise<readonly ServerParameter[]>,
 ): Promise<readonly Finding[]> {
-  const old = new Set(findings(before).map(print))
+  const old = new Set(findings(before).map(findingText))
   const earlier = unlistedParameters(before)
   const added = unlistedParameters(after).filter((name) => !earlier.includes(name))
-  const existing = await ofServer(added)
+  const existing = await askServer(added)
   return [
-    ...findings(after).filter((one) => !old.has(print(one))),
+    ...findings(after).filter((one) => !old.has(findingText(one))),
     ...added.filter((name) => !existing.some((one) => one.name === name)).map(noSuchParameter),
-    ...existing.filter(({ isReadOnly }) => isReadOnly).map(readOnly),
+    ...existing.filter(({ isReadOnly }) => isReadOnly).map(readOnlyFinding),
     ...partnerGuardWarnings(before, after),
   ]
 }
@@ -78,7 +78,7 @@ function noSuchParameter(name: string): Finding {
   return { severity: meant === null ? 'warning' : 'error', path: ['postgresql', 'parameters', name], message }
 }
 
-function readOnly({ name }: ServerParameter): Finding {
+function readOnlyFinding({ name }: ServerParameter): Finding {
   const message = 'this parameter is read-only, so members leave it out'
   return { severity: 'warning', path: ['postgresql', 'parameters', name], message }
 }
@@ -87,13 +87,13 @@ function readOnly({ name }: ServerParameter): Finding {
 export function refuseUnusable(found: readonly Finding[]): void {
   const unusable = found.filter((one) => one.severity === 'error')
   if (unusable.length === 0) return
-  const told = unusable.map(print).join('\n  ')
-  throw new CtlError(`Nothing was changed, members could not use this:\n  ${told}\n(--force stores it all the same)`)
+  const lines = unusable.map(findingText).join('\n  ')
+  throw new CtlError(`Nothing was changed, members could not use this:\n  ${lines}\n(--force stores it all the same)`)
 }
 
 /** Logs each finding as a warning. Otherwise a misspelled key would have no effect, and the user would not know why. */
 export function tellFindings(log: Log, found: readonly Finding[]): void {
-  for (const one of found) log.warning(print(one))
+  for (const one of found) log.warning(findingText(one))
 }
 
 /**
@@ -111,6 +111,6 @@ export function tellTimingOfPatroni(log: Log, members: readonly Member[], docume
   }
 }
 
-function print({ path, message }: Finding): string {
+function findingText({ path, message }: Finding): string {
   return path.length === 0 ? message : `${path.join('.')}: ${message}`
 }

@@ -12,7 +12,9 @@ import { hostOf } from '../../cluster/text/host-port.ts'
 import { bytesText } from '../../cluster/text/quantities.ts'
 import { canonicalAddress } from '../../system/host-files.ts'
 
-/** Returns `null` if a member leads, or if nothing suggests that the last leader has commits which the candidate lacks. */
+/**
+ * The warning for `failover`. Returns `null` if a member leads, or if nothing suggests that the last leader has commits which the candidate lacks.
+ */
 export function failoverLoss(view: ClusterView, candidate: string | null): string | null {
   const member = memberNamed(view, candidate)
   const lack = member && missingCommitsText(view, member)
@@ -28,10 +30,13 @@ export function removalLoss(view: ClusterView, address: string): string | null {
   const staying = view.members.filter((one) => hasData(one) && !isLeaving(one.data))
   if (staying.some((one) => one.name === last || hasEveryCommit(view, one))) return null
   const { leader } = view.status
-  const best = mostAdvanced(view, staying)
+  const bestMember = mostAdvanced(view, staying)
+  // The DCS does not show that the host to be removed is that of the last leader, so the loss cannot be measured.
   if (leader?.name !== last || !isLeaving(leader))
     return `No member leads, and it is unknown whether ${address} has commits that the other hosts lack. To keep them, start its agent instead`
-  const lack = best ? missingCommitsText(view, best) : `${last} led last, and no other member reports any data`
+  const lack = bestMember
+    ? missingCommitsText(view, bestMember)
+    : `${last} led last, and no other member reports any data`
   return lack && `${lack}. The cluster gives up those commits with that host. To keep them, start ${last} instead`
 }
 
@@ -40,18 +45,19 @@ export function forgettingLoss(view: ClusterView): string | null {
   if (lockOwner(view) !== null || !isSystemIdentifier(view.initialize)) return null
   const last = lastLeaderOf(view)
   const withData = view.members.filter(hasData)
+  // The last leader is back, but with an empty data directory.
   const wasEmptied = view.members.some((member) => member.name === last && !hasData(member))
   const keep = last === null || wasEmptied ? 'start all members' : `start ${last}`
   if (view.members.length > 0 && withData.length === 0)
     return `No member that runs has data. Without the keys they create an EMPTY cluster, which gives up every commit. To keep the commits, ${wasEmptied ? 'check the mounts or restore a backup' : keep} instead`
-  const best = mostAdvanced(
+  const bestMember = mostAdvanced(
     view,
     withData.filter((member) => member.name !== last && mayBePromoted(member)),
   )
-  if (best && hasEveryCommit(view, best)) return null
-  const lack = best && missingCommitsText(view, best)
+  if (bestMember && hasEveryCommit(view, bestMember)) return null
+  const lack = bestMember && missingCommitsText(view, bestMember)
   if (lack)
-    return `${lack}. Without the keys ${best.name} may take over, which gives up those commits. To keep them, ${keep} instead`
+    return `${lack}. Without the keys ${bestMember.name} may take over, which gives up those commits. To keep them, ${keep} instead`
   if (view.members.length > 0 && withData.every(({ name }) => name === last)) return null
   const known = last === null || wasEmptied ? 'It is unknown which member has the newest commits' : `${last} led last`
   return `${known}. Without the keys any member may take over, and the commits that it lacks are given up. To keep them, ${keep} first`
@@ -65,7 +71,7 @@ export function newCopyLoss(view: ClusterView, member: Member): string | null {
   const leader = leaderMember(view)
   if (!leader || !hasData(member)) return null
   const { name, data } = member
-  const [end, theirs] = [endOf(member), endOf(leader)]
+  const [end, theirs] = [reportedWalEnd(member), reportedWalEnd(leader)]
   // `sharedEnd` is the position up to which the member's WAL belongs to the cluster's history.
   const surplus = (end.lsn ?? 0) - (sharedEnd(view, end) ?? 0)
   const keep = 'To keep them, copy its data directory first'
@@ -98,7 +104,9 @@ function hasData({ data }: Member): boolean {
 }
 
 function mostAdvanced(view: ClusterView, members: readonly Member[]): Member | undefined {
-  return members.toSorted((a, b) => (sharedEnd(view, endOf(b)) ?? 0) - (sharedEnd(view, endOf(a)) ?? 0))[0]
+  return members.toSorted(
+    (a, b) => (sharedEnd(view, reportedWalEnd(b)) ?? 0) - (sharedEnd(view, reportedWalEnd(a)) ?? 0),
+  )[0]
 }
 
 /** While no member leads, says which commits of the last leader this member may lack. Returns `null` if there is nothing to warn of. */
@@ -106,17 +114,17 @@ function missingCommitsText(view: ClusterView, member: Member): string | null {
   const last = lastLeaderOf(view)
   if (lockOwner(view) !== null || last === null || last === member.name || hasEveryCommit(view, member)) return null
   if (memberNamed(view, last)?.data.role === 'uninitialized') return null
-  return `By the positions in the DCS, ${lackWords(last, member.name, provenLack(view, endOf(member)))}`
+  return `By the positions in the DCS, ${lackWords(last, member.name, provenLack(view, reportedWalEnd(member)))}`
 }
 
 /** Whether the member was a synchronous standby of the last leader, or has the WAL up to that leader's shutdown. */
 function hasEveryCommit(view: ClusterView, member: Member): boolean {
   const { sync, status } = view
-  const end = endOf(member)
+  const end = reportedWalEnd(member)
   if (sync.leader === lastLeaderOf(view) && sync.quorum === 0 && isVoter(sync, member.name)) return true
   return status.shutdownLsn !== undefined && end.lsn !== null && provenLack(view, end) === 0
 }
 
-function endOf({ data }: Member): ReportedEnd {
+function reportedWalEnd({ data }: Member): ReportedEnd {
   return { lsn: data.xlogLocation, timeline: data.timeline }
 }

@@ -1,6 +1,7 @@
 /**
  * Disaster recovery when no member is left: rebuilds the cluster on this host from the backup repository. The old cluster may only be out of reach,
- * so the DCS or the Raft partners, the WAL archive and the partner site are checked for signs of it, before and after the restore.
+ * so the DCS or the Raft partners, the WAL archive and the partner site are checked for signs of it, before and after the restore. The `origin` is
+ * the plan of the restore: the repository, the backup and the recovery target.
  */
 
 import { rename, rm } from 'node:fs/promises'
@@ -55,7 +56,7 @@ interface Request {
   readonly cluster: string
   readonly member: LocalMember
   readonly force: boolean
-  /** The repository settings that `origin.command` reads. */
+  /** The repository settings with which the backup tool runs, or `null` if it uses its own configuration. */
   readonly storage: Storage | null
   readonly origin: Omit<Given, 'binDir'>
 }
@@ -139,8 +140,8 @@ const isRaft = ({ stores }: Session): boolean => stores.section === 'raft'
 /** @returns what the DCS still knows @throws {CtlError} if any member may be alive */
 async function requireDeadCluster(session: Session, cluster: string): Promise<ClusterView> {
   if (isRaft(session)) {
-    const life = await lookForLife(session)
-    if (life !== null) throw new CtlError(`Nothing was changed: ${life}`)
+    const signOfLife = await lookForLife(session)
+    if (signOfLife !== null) throw new CtlError(`Nothing was changed: ${signOfLife}`)
     return EMPTY_VIEW
   }
   const { view } = (await readSnapshot(session, cluster, null)).groups[0]
@@ -225,6 +226,7 @@ function restore(
     let putSettingsBack = async (_nowMs: number): Promise<void> => {}
     const beforeStart = async (): Promise<void> => {
       putSettingsBack = await keepClusterSettings(dataDir)
+      // The recovered cluster must not begin a timeline whose number the archive already has.
       await passUsedTimelines(origin, dataDir)
     }
     const display = new ProgressDisplay(session)

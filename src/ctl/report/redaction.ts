@@ -7,12 +7,16 @@ const KNOWN_NAMES = new Set(KEYS.flatMap(({ path }) => path.split('.')))
  * Sections whose keys are named by PostgreSQL or by the user. An unknown key is normal there, so its value is hidden only if the general rules find
  * a secret.
  */
-const OPEN_SECTION = /^(parameters(_\w+)?|recovery_conf|loggers)$/
+const FREE_FORM_SECTION = /^(parameters(_\w+)?|recovery_conf|loggers)$/
 /** Keys that hold the options of programs, or HTTP headers. Their values are always hidden. */
-const PASSED_ON = /^(basebackup|initdb|https?_extra_headers)$/
+const ALWAYS_HIDDEN = /^(basebackup|initdb|https?_extra_headers)$/
 
-/** Removes secrets from a member's configuration and from the dynamic one, and then from all texts that the agents have reported. */
+/**
+ * Redacts the support bundle of `matriarchctl`. It removes secrets from a member's configuration and from the dynamic one, and then from all texts
+ * that the agents have reported.
+ */
 export class HostRedaction extends Redaction {
+  /** A configuration document is being read, for which `entry` applies stricter rules. */
   #isConfiguration = false
 
   /** Exempts these names from redaction, even if they also occur in a command that is hidden as a secret. The report shows them elsewhere anyway. */
@@ -38,10 +42,10 @@ export class HostRedaction extends Redaction {
    * section to a program, so a text at an unknown key is hidden.
    */
   protected override entry(key: string, map: JsonObject, name: string, value: Json): Json {
-    if (!this.#isConfiguration || OPEN_SECTION.test(key)) return super.entry(key, map, name, value)
+    if (!this.#isConfiguration || FREE_FORM_SECTION.test(key)) return super.entry(key, map, name, value)
     const isKnown = KNOWN_NAMES.has(name) && !('command' in map && key !== 'backup')
     const isText = typeof value === 'string' || (Array.isArray(value) && value.some((one) => typeof one === 'string'))
-    const isOptions = PASSED_ON.test(name) || (key === 'postgresql' && name === 'rewind')
+    const isOptions = ALWAYS_HIDDEN.test(name) || (key === 'postgresql' && name === 'rewind')
     return isOptions || (isText && !isKnown) ? this.hide(name, value, true) : super.entry(key, map, name, value)
   }
 }

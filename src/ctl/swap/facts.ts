@@ -1,3 +1,6 @@
+/*
+ * The facts from which `matriarchctl swap-clusters` decides. A swap is a planned exchange of roles between a primary cluster and its standby cluster.
+ */
 import type { ClusterView } from '../../cluster/keys/view.ts'
 import type { ClusterSettings } from '../../cluster/settings/settings.ts'
 import { isObject, type JsonObject, parseJson } from '../../cluster/text/json.ts'

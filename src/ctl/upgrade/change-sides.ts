@@ -25,6 +25,7 @@ const POLL_MS = 250
 export interface ChangeOptions extends Waivers {
   /** The cluster that clients move to: that of the old or of the new version. */
   readonly to: Side
+  /** The longest time for which clients may have to wait. The cutover is called off if it would take longer. */
   readonly limitMs: number
   readonly endsTransactions: boolean
 }
@@ -40,10 +41,11 @@ export async function changeSides(
   { to, limitMs, endsTransactions, ...waivers }: ChangeOptions,
 ): Promise<void> {
   const { terminal, clock, signal } = session
-  const known = await recordOf(session, scope)
-  if (!known) throw new CtlError(`${scope} is not prepared: matriarchctl upgrade prepare ${scope} --to MAJOR`)
-  const { record } = known
+  const found = await recordOf(session, scope)
+  if (!found) throw new CtlError(`${scope} is not prepared: matriarchctl upgrade prepare ${scope} --to MAJOR`)
+  const { record } = found
   const name = to === 'old' ? scope : record.peer
+  // `record.clients` is the side that is open to clients now.
   if (record.clients === to) {
     terminal.write(`Clients are on ${name} already\n`)
     return
@@ -54,6 +56,7 @@ export async function changeSides(
     await withProgress(session, 'Waiting for the other cluster', READY_MS, () =>
       poll(session, { everyMs: POLL_MS, limitMs: READY_MS }, async () => {
         obstacles = obstaclesOf(await upgradeStatus(record, sides, agentRoles(session)), waivers)
+        // An obstacle with `passes` is temporary. The wait ends as soon as there is one that will not go away by itself.
         return obstacles.length === 0 || obstacles.some(({ passes }) => !passes)
       }),
     )
@@ -64,14 +67,14 @@ export async function changeSides(
     // The user vouches that no change of leader has lost rows, so each cluster records its present primary as complete.
     if (waivers.isAfterSwitchover) for (const { server } of [sides.old, sides.new]) await acceptLeader(server)
     // The cluster that clients leave becomes the subscriber. Its subscription is created again if it lacks tables, such as recently created ones.
-    const { server: left } = sides[record.clients]
+    const { server: source } = sides[record.clients]
     for (const database of Object.keys(record.slots))
-      if ((await unfollowedTables(left, database)).length > 0) await resubscribe(left, database)
+      if ((await unfollowedTables(source, database)).length > 0) await resubscribe(source, database)
     if (to === 'new') await warnOfSetup(session, scope, record)
-    await warnOfContents(session, left, record)
-    await warnOfJobs(session, left, sides[to].server)
+    await warnOfContents(session, source, record)
+    await warnOfJobs(session, source, sides[to].server)
     // Database privileges are not replicated. The target saves them now, and applies them when it opens.
-    await carryRights(left, sides[to].server)
+    await carryRights(source, sides[to].server)
     const routers = await sides[record.clients].routers()
     const stored = await recordOf(session, scope)
     if (stored?.record.step !== record.step)

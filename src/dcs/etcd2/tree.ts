@@ -26,7 +26,11 @@ type Attempt =
   | Exclude<WriteOutcome, { readonly kind: 'not-applied' }>
   | { readonly kind: 'conditions'; readonly doubtful: boolean }
 
-/** The tree of keys on version 2 of etcd's API (spec dcs.md 3.3). It has no transactions, and each key has a TTL of its own. */
+/**
+ * The DCS adapter for version 2 of etcd's API (spec dcs.md 3.3). That API has neither transactions nor sessions. So a key that should end with its
+ * agent (`onSession`) gets a TTL of its own, which `keep` prolongs, and the alternative conditions of a write are tried one request after another. An
+ * agent reads from `mirror`, a cache that a watch keeps current. A client such as `matriarchctl` has none, and writes no TTL.
+ */
 export class Etcd2Tree implements Tree {
   readonly losesSessions = true
   readonly atomic = []
@@ -45,6 +49,7 @@ export class Etcd2Tree implements Tree {
     this.#rewrites = new Rewrites(parts)
   }
 
+  /** The cached keys, or `null` while there is no usable cache. */
   get copy(): Keys | null {
     const { mirror } = this.#parts
     return mirror?.ready ? mirror.cache.keys : null
@@ -98,6 +103,7 @@ export class Etcd2Tree implements Tree {
 
   async write(write: Write, budget: Budget): Promise<WriteOutcome> {
     const { key, to } = write
+    // `lives`: the key gets a TTL, and so exists only while this agent prolongs it.
     const lives = to?.onSession === true && this.#parts.mirror !== null
     const lifetime = lives ? this.#lifetime(false) : null
     const done = this.#parts.mirror?.ownWrites.begin(key, to?.text ?? null)
@@ -110,12 +116,12 @@ export class Etcd2Tree implements Tree {
           continue
         }
         if (key === KEYS.initialize) this.#isInitializing = lives && attempt.kind === 'applied'
-        else if (key.startsWith(KEYS.members)) await this.#keepInitializing(budget)
+        else if (key.startsWith(KEYS.members)) await this.#prolongInitializeKey(budget)
         return attempt
       }
       // Any member that bootstraps writes the same empty `initialize`. So a key with that value may be another member's, and must not be
       // prolonged.
-      return await this.#notApplied(write, { lives: lives && key !== KEYS.initialize, doubtful }, budget)
+      return await this.#resolveFailedWrite(write, { lives: lives && key !== KEYS.initialize, doubtful }, budget)
     } finally {
       done?.()
     }
@@ -135,7 +141,7 @@ export class Etcd2Tree implements Tree {
     )
     if (attempt.kind === 'conditions') return { kind: 'not-held' }
     if (attempt.kind !== 'applied') return attempt
-    if (key !== KEYS.leader) await this.#keepInitializing(budget)
+    if (key !== KEYS.leader) await this.#prolongInitializeKey(budget)
     return attempt.lease ? { kind: 'kept', lease: attempt.lease } : { kind: 'not-held' }
   }
 
@@ -143,7 +149,7 @@ export class Etcd2Tree implements Tree {
    * Prolongs the `initialize` key during a bootstrap. etcd cannot make a write conditional on an empty value, which this key has. So the write is
    * conditional on the key's version, to be sure that the key is still this member's.
    */
-  async #keepInitializing(budget: Budget): Promise<void> {
+  async #prolongInitializeKey(budget: Budget): Promise<void> {
     if (!this.#isInitializing) return
     const key = KEYS.initialize
     const known = this.copy?.get(key)
@@ -163,7 +169,8 @@ export class Etcd2Tree implements Tree {
       if (answer.kind === 'unreachable') return { kind: 'unknown', reason: answer.reason }
       const verdict = readVerdict(answer)
       if (verdict.kind === 'forbidden') return { kind: 'forbidden', reason: verdict.reason }
-      if (verdict.kind !== 'node' && verdict.kind !== 'missing') return { kind: 'unknown', reason: unexpected(verdict) }
+      if (verdict.kind !== 'node' && verdict.kind !== 'missing')
+        return { kind: 'unknown', reason: unexpectedAnswer(verdict) }
       await mirror?.refresh(budget)
       return { kind: 'applied', version: null, lease: null }
     } finally {
@@ -171,6 +178,7 @@ export class Etcd2Tree implements Tree {
     }
   }
 
+  /** Reports that the cache may be wrong, so that it is read again from etcd. */
   contradict(why: string): void {
     this.#parts.mirror?.contradict(why)
   }
@@ -216,6 +224,7 @@ export class Etcd2Tree implements Tree {
       return this.#send(write, await Promise.all(conditions.map(skipRenewals)), lifetime, budget)
     }
     const creates = conditions.some(({ kind }) => kind === 'absent')
+    // `announce` lets other members distinguish this rewrite of the leader key from a mere renewal (rewrites.ts).
     const failure = creates ? null : await this.#rewrites.announce(write, budget)
     if (failure !== null) return { kind: 'unknown', reason: failure }
     const attempt = await this.#send(write, conditions, lifetime, budget)
@@ -254,12 +263,12 @@ export class Etcd2Tree implements Tree {
         return { kind: doubtful ? 'unknown' : 'forbidden', reason: verdict.reason }
       case 'forgotten':
       case 'unreadable':
-        return { kind: 'unknown', reason: unexpected(verdict) }
+        return { kind: 'unknown', reason: unexpectedAnswer(verdict) }
     }
   }
 
   /** Reads the key after its conditions have failed. If it already has the new value, an attempt whose answer was lost may have written it. */
-  async #notApplied(
+  async #resolveFailedWrite(
     { key, to }: Write,
     { lives, doubtful }: { readonly lives: boolean; readonly doubtful: boolean },
     budget: Budget,
@@ -269,7 +278,8 @@ export class Etcd2Tree implements Tree {
     const answer = await gateway.call(request, budget, 'persist')
     if (answer.kind === 'unreachable') return { kind: 'unknown', reason: answer.reason }
     const verdict = readVerdict(answer)
-    if (verdict.kind !== 'node' && verdict.kind !== 'missing') return { kind: 'unknown', reason: unexpected(verdict) }
+    if (verdict.kind !== 'node' && verdict.kind !== 'missing')
+      return { kind: 'unknown', reason: unexpectedAnswer(verdict) }
     const present = verdict.kind === 'node' ? (readNode(prefix, verdict.node)?.to ?? null) : null
     const isAsWanted = present?.text === to?.text
     if (isAsWanted && to && lives) {
@@ -285,6 +295,6 @@ export class Etcd2Tree implements Tree {
   }
 }
 
-function unexpected(verdict: ReturnType<typeof readVerdict>): string {
+function unexpectedAnswer(verdict: ReturnType<typeof readVerdict>): string {
   return 'reason' in verdict ? verdict.reason : `etcd answered what does not fit the question (${verdict.kind})`
 }

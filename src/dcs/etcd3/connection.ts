@@ -34,8 +34,8 @@ interface Listener {
 }
 
 /**
- * Talks to single endpoints. It adds the token, reads the answers, and refuses a server that lags behind what other servers have already
- * reported (spec dcs.md 3.1).
+ * Sends single requests to one etcd server at a time; gateway.ts chooses the server and retries. It adds the login token, reads the answers, and
+ * refuses a server that lags behind what other servers have already reported (spec dcs.md 3.1).
  */
 export class Connection {
   readonly #http: HttpClient
@@ -98,11 +98,11 @@ export class Connection {
     const known = this.#lastAccepted
     const clusterId = header.clusterId ?? known.clusterId
     const isReplaced = clusterId !== (known.clusterId ?? clusterId)
-    const least = (isReplaced ? null : known.raftTerm) ?? 0n
-    const raftTerm = header.raftTerm ?? least
-    if (raftTerm < least) {
+    const minimumTerm = (isReplaced ? null : known.raftTerm) ?? 0n
+    const raftTerm = header.raftTerm ?? minimumTerm
+    if (raftTerm < minimumTerm) {
       this.#log.warning(
-        `Ignoring an etcd server that is still in Raft term ${raftTerm}, while another has reached ${least}`,
+        `Ignoring an etcd server that is still in Raft term ${raftTerm}, while another has reached ${minimumTerm}`,
       )
       return false
     }

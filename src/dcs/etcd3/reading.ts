@@ -1,3 +1,7 @@
+/*
+ * Reads a cluster's keys from etcd v3. Every request is made with the effort `persist`: it tries the endpoints again and again until the deadline. A
+ * result that is a string is the reason for a failure.
+ */
 import { version } from '../../cluster/keys/stored.ts'
 import { KEYS } from '../../cluster/keys/view.ts'
 import type { Json, JsonObject } from '../../cluster/text/json.ts'
@@ -14,7 +18,7 @@ import { encode, type KeyValue, readKeyValues } from './wire.ts'
 /** The most ranges that go into one request. Servers allow 128 by default. */
 const RANGES_MAX = 100
 
-/** Converts a key of etcd into a change whose key is relative to the prefix. */
+/** Converts a key of etcd into an update for the agent's cache of the DCS. Its key is relative to the prefix. */
 export function asChange(prefix: string, { key, value, modRevision, lease }: KeyValue): Change {
   return {
     key: key.slice(prefix.length),
@@ -32,7 +36,7 @@ export async function readKeys(gateway: Gateway, prefix: string, budget: Budget)
   const ranges = [rangeOfPrefix(prefix + KEYS.members), ...SINGLE_KEYS.map((key) => ({ key: encode(prefix + key) }))]
   const outcome = await readRanges(gateway, ranges, budget)
   if (outcome.kind !== 'answer') return reasonOf(outcome)
-  return { revision: outcome.header.revision, keys: found(outcome.answer).map((kv) => asChange(prefix, kv)) }
+  return { revision: outcome.header.revision, keys: keyValuesIn(outcome.answer).map((kv) => asChange(prefix, kv)) }
 }
 
 /**
@@ -40,16 +44,16 @@ export async function readKeys(gateway: Gateway, prefix: string, budget: Budget)
  * cluster.
  */
 export async function readEverything(gateway: Gateway, prefix: string, budget: Budget): Promise<StoreOutcome<Keys>> {
-  const named = await readNames(gateway, prefix, budget)
-  if (named.kind !== 'done') return named
-  const { revision, names } = named.value
+  const listed = await readNames(gateway, prefix, budget)
+  if (listed.kind !== 'done') return listed
+  const { revision, names } = listed.value
   const wanted = names.filter((key) => isKnownKey(key.slice(prefix.length).replace(/^\d+\//, '')))
   const keys = new Map<string, NonNullable<Change['to']>>()
   for (let i = 0; i < wanted.length; i += RANGES_MAX) {
     const ranges = wanted.slice(i, i + RANGES_MAX).map((key) => ({ key: encode(key), revision }))
     const outcome = await readRanges(gateway, ranges, budget)
     if (outcome.kind !== 'answer') return { kind: 'unknown', reason: reasonOf(outcome) }
-    for (const kv of found(outcome.answer)) {
+    for (const kv of keyValuesIn(outcome.answer)) {
       const { key, to } = asChange(prefix, kv)
       if (to) keys.set(key, to)
     }
@@ -63,17 +67,17 @@ export async function readNames(
   prefix: string,
   budget: Budget,
 ): Promise<StoreOutcome<{ readonly revision: string; readonly names: readonly string[] }>> {
-  const named = await gateway.call('/kv/range', { ...rangeOfPrefix(prefix), keys_only: true }, budget, 'persist')
-  if (named.kind !== 'answer') return { kind: 'unknown', reason: reasonOf(named) }
-  const names = readKeyValues(named.answer['kvs']).map(({ key }) => key)
-  return { kind: 'done', value: { revision: named.header.revision, names } }
+  const listed = await gateway.call('/kv/range', { ...rangeOfPrefix(prefix), keys_only: true }, budget, 'persist')
+  if (listed.kind !== 'answer') return { kind: 'unknown', reason: reasonOf(listed) }
+  const names = readKeyValues(listed.answer['kvs']).map(({ key }) => key)
+  return { kind: 'done', value: { revision: listed.header.revision, names } }
 }
 
 function readRanges(gateway: Gateway, ranges: readonly JsonObject[], budget: Budget): Promise<CallOutcome> {
   return gateway.call('/kv/txn', { success: ranges.map((range) => ({ request_range: range })) }, budget, 'persist')
 }
 
-function found(answer: JsonObject): KeyValue[] {
+function keyValuesIn(answer: JsonObject): KeyValue[] {
   const responses: Json | undefined = answer['responses']
   if (!Array.isArray(responses)) return []
   return (responses as readonly Json[]).flatMap((response) => {

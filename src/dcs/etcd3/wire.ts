@@ -1,9 +1,10 @@
+/*
+ * Encodes and decodes the messages of etcd's JSON gateway (spec dcs.md 3.2). Keys and values are in base64, 64-bit numbers are decimal text, and
+ * fields that are zero, false or empty are left out. IDs and revisions stay text here, because they exceed what a JavaScript number holds exactly.
+ */
 import { isObject, type Json, type JsonObject, parseJson } from '../../cluster/text/json.ts'
 
-/**
- * The JSON gateway's encoding (spec dcs.md 3.2): keys and values in base64, 64-bit numbers as decimal text, fields
- * that are zero, false or empty left out. Ids and revisions stay text here: they exceed what a number holds exactly.
- */
+/** A key of etcd with its decoded value. */
 export interface KeyValue {
   readonly key: string
   readonly value: string

@@ -24,11 +24,12 @@ interface Deps {
 const WATCH_SECONDS = 600
 const LONGEST_EVENT = 4 * 1024 * 1024
 
-type What = 'objects' | 'pods'
+type Collection = 'objects' | 'pods'
 
 /**
  * Lists and watches the cluster's keys for the agent's cache. They are annotations in two collections, so two watches run: one on the Endpoints or
- * ConfigMaps (`objects`), and one on the pods, which carry the member keys. Only metadata is read.
+ * ConfigMaps (`objects`), and one on the pods, which carry the member keys. Only metadata is read. A `Part` is one of those Endpoints or ConfigMaps,
+ * each of which holds some of the keys. `known` keeps the last seen state of each object, and is told of every listing and event.
  */
 export class ObjectSource implements Source {
   readonly #deps: Deps
@@ -62,75 +63,76 @@ export class ObjectSource implements Source {
     return { revision, keys: changes }
   }
 
+  /** Watches both collections from `revision` on, and passes the changes to `sink`. Returns the reason once either watch has ended. */
   async follow(revision: string, sink: Sink, signal: AbortSignal): Promise<RoundEnd> {
-    const both = new AbortController()
-    const end = (): void => both.abort()
+    const watches = new AbortController()
+    const end = (): void => watches.abort()
     signal.addEventListener('abort', end, { once: true })
     try {
       const streams = await Promise.all(
-        (['objects', 'pods'] as const).map((what) => this.#open(what, revision, both.signal)),
+        (['objects', 'pods'] as const).map((collection) => this.#open(collection, revision, watches.signal)),
       )
       const [objects, pods] = streams
       if (signal.aborted || objects === undefined || pods === undefined) return DROPPED
       if (typeof objects === 'string') return trouble(objects)
       if (typeof pods === 'string') return trouble(pods)
       sink.began()
-      const tell = (what: What) => (event: Json) => this.#passOnEvent(what, event, revision, sink)
-      const ended = await Promise.race([readLines(objects, tell('objects')), readLines(pods, tell('pods'))])
+      const onEvent = (collection: Collection) => (event: Json) => this.#passOnEvent(collection, event, revision, sink)
+      const ended = await Promise.race([readLines(objects, onEvent('objects')), readLines(pods, onEvent('pods'))])
       return signal.aborted ? DROPPED : ended
     } finally {
       signal.removeEventListener('abort', end)
-      both.abort()
+      watches.abort()
     }
   }
 
   async #items(
-    what: What,
+    collection: Collection,
     budget: Budget,
   ): Promise<{ readonly revision: string; readonly items: readonly KubeObject[] } | string> {
     const { gateway } = this.#deps
-    const request = { ...this.#request(what, {}), metadata: 'PartialObjectMetadataList' } as const
+    const request = { ...this.#request(collection, {}), metadata: 'PartialObjectMetadataList' } as const
     const answer = await gateway.call(request, budget, 'persist')
     if (answer.kind === 'unreachable') return answer.reason
     const list = isObject(answer.document) ? answer.document : {}
     const metadata = list['metadata']
     const revision = isObject(metadata) ? metadata['resourceVersion'] : undefined
     if (answer.status !== 200 || typeof revision !== 'string' || !/^\d+$/.test(revision)) {
-      return `a list of ${what} was answered with ${answer.status} ${messageOf(answer.document)}`.trim()
+      return `a list of ${collection} was answered with ${answer.status} ${messageOf(answer.document)}`.trim()
     }
     const items: readonly Json[] = Array.isArray(list['items']) ? (list['items'] as readonly Json[]) : []
     return { revision, items: items.flatMap((item) => readObject(item) ?? []) }
   }
 
-  #open(what: What, revision: string, signal: AbortSignal): Promise<HttpStream | string> {
+  #open(collection: Collection, revision: string, signal: AbortSignal): Promise<HttpStream | string> {
     const query = {
       watch: 'true',
       allowWatchBookmarks: 'true',
       resourceVersion: revision,
       timeoutSeconds: String(WATCH_SECONDS),
     }
-    return this.#deps.gateway.stream({ ...this.#request(what, query), metadata: 'PartialObjectMetadata' }, signal)
+    return this.#deps.gateway.stream({ ...this.#request(collection, query), metadata: 'PartialObjectMetadata' }, signal)
   }
 
-  #request(what: What, query: Readonly<Record<string, string>>): Request {
+  #request(collection: Collection, query: Readonly<Record<string, string>>): Request {
     const { places } = this.#deps
     const selector = { labelSelector: places.selector }
     // A pod that has ended is no member. With this selector the watch reports its end as a deletion.
     const alive = { fieldSelector: 'status.phase!=Failed,status.phase!=Succeeded' }
-    return what === 'objects'
+    return collection === 'objects'
       ? { method: 'GET', path: places.collection, query: { ...selector, ...query } }
       : { method: 'GET', path: places.pods, query: { ...selector, ...alive, ...query } }
   }
 
   /** Passes one watch event on to `sink`. @returns why the watch is over, if it is */
-  #passOnEvent(what: What, event: Json, revision: string, sink: Sink): RoundEnd | null {
+  #passOnEvent(collection: Collection, event: Json, revision: string, sink: Sink): RoundEnd | null {
     const { known, places } = this.#deps
     const { type, object: given } = isObject(event) ? event : {}
     if (type === 'BOOKMARK') return null
     const object = type === 'ERROR' ? null : readObject(given)
-    if (!object) return trouble(`the watch of ${what} ended: ${messageOf(given) || 'an event that is none'}`)
+    if (!object) return trouble(`the watch of ${collection} ended: ${messageOf(given) || 'an event that is none'}`)
     const isGone = type === 'DELETED'
-    if (what === 'pods') {
+    if (collection === 'pods') {
       if (isGone) known.forgetPod(object.name)
       else known.heardOfPod(object)
       sink.changed(podChange(isGone ? { ...object, annotations: {} } : object), revision)
@@ -160,13 +162,13 @@ export function podChange({ name, annotations, resourceVersion }: KubeObject): r
   return [{ key: `${KEYS.members}${name}`, revision: resourceVersion, to }]
 }
 
-async function readLines(stream: HttpStream, tell: (event: Json) => RoundEnd | null): Promise<RoundEnd> {
+async function readLines(stream: HttpStream, onEvent: (event: Json) => RoundEnd | null): Promise<RoundEnd> {
   let rest = ''
   for await (const chunk of stream.chunks) {
     const lines = `${rest}${chunk}`.split('\n')
     rest = lines.pop() ?? ''
     for (const line of lines) {
-      const end = line.trim() === '' ? null : tell(parseJson(line) ?? null)
+      const end = line.trim() === '' ? null : onEvent(parseJson(line) ?? null)
       if (end) return end
     }
     if (rest.length > LONGEST_EVENT) return trouble('an event of the watch is too long')

@@ -16,8 +16,12 @@ import { podLabels } from './pod-labels.ts'
 import { podChange } from './source.ts'
 
 /**
- * The tree of keys on Kubernetes (spec dcs.md 3.7). A member key is an annotation of its pod, and the other keys are annotations of four Endpoints or
- * ConfigMaps, the parts. Kubernetes expires nothing, so an expired lock is only hidden from the keys that this class returns (`known.visible`).
+ * The DCS adapter for Kubernetes (spec dcs.md 3.7). A member key is an annotation of its pod. The other keys are annotations of four Endpoints or
+ * ConfigMaps, each called a `Part`. Kubernetes expires nothing, so a lock that was not renewed in time (`known.isLockOver`) is only hidden from the
+ * keys that this class returns.
+ *
+ * `#parts` has the adapter's components. `known` is the last seen state of each object. `member` is `null` for a client such as `matriarchctl`. For
+ * an agent it has its pod, and the `mirror`, a cache of the keys that a watch keeps current.
  */
 export class KubernetesTree implements Tree {
   readonly atomic = TOGETHER
@@ -25,9 +29,9 @@ export class KubernetesTree implements Tree {
   readonly #parts: Parts
   readonly #writer: ObjectWriter
   /** Why the key that was last written together with a renewal of the lock was refused, so that the log says it only once. */
-  #refusal = ''
+  #lastRefusalLogged = ''
   /** The last result of `copy` with its inputs, so that `copy` stays the same object while nothing changes. */
-  #seen: { readonly keys: Keys; readonly isOver: boolean; readonly visible: Keys } | null = null
+  #lastCopy: { readonly keys: Keys; readonly isOver: boolean; readonly visible: Keys } | null = null
 
   constructor(parts: Parts) {
     this.#parts = parts
@@ -39,10 +43,10 @@ export class KubernetesTree implements Tree {
     if (!member?.mirror.ready) return null
     const { keys } = member.mirror.cache
     const isOver = known.isLockOver
-    if (this.#seen?.keys !== keys || this.#seen.isOver !== isOver) {
-      this.#seen = { keys, isOver, visible: known.visible(keys) }
+    if (this.#lastCopy?.keys !== keys || this.#lastCopy.isOver !== isOver) {
+      this.#lastCopy = { keys, isOver, visible: known.visible(keys) }
     }
-    return this.#seen.visible
+    return this.#lastCopy.visible
   }
 
   /** Kubernetes has no sessions, so the pod that took a lock serves as the lock's session. */
@@ -124,6 +128,7 @@ export class KubernetesTree implements Tree {
     return this.#writer.write(part, write, budget)
   }
 
+  /** Renews a key that this member holds. `beside` is a second key to write in the same request. `not-held` makes the caller write the key anew. */
   async keep({ key, text }: Held, budget: Budget, beside?: Beside): Promise<KeepOutcome> {
     const { clock, timing, known, name, options } = this.#parts
     if (key !== KEYS.leader) {
@@ -144,11 +149,11 @@ export class KubernetesTree implements Tree {
       // The key `beside` may be too large. The renewal matters more, so it is repeated without that key.
       const kept = await this.keep({ key, text, session: null, always: true }, budget)
       const trouble = `The lock is renewed without the key ${beside.key}: ${outcome.reason}`
-      if (kept.kind === 'kept' && trouble !== this.#refusal) this.#parts.log.warning(trouble)
-      this.#refusal = trouble
+      if (kept.kind === 'kept' && trouble !== this.#lastRefusalLogged) this.#parts.log.warning(trouble)
+      this.#lastRefusalLogged = trouble
       return kept
     }
-    if (beside) this.#refusal = ''
+    if (beside) this.#lastRefusalLogged = ''
     if (outcome.kind === 'not-applied') return { kind: 'not-held' }
     if (outcome.kind !== 'applied') return outcome
     return outcome.lease ? { kind: 'kept', lease: outcome.lease } : { kind: 'not-held' }

@@ -1,3 +1,7 @@
+/*
+ * The DCS adapter for the built-in Raft reaches the group in one of two ways. An agent runs a member of the group itself, and has a local copy of the
+ * keys (`MemberBackend`). A tool such as `matriarchctl` asks the members over the network (`ClientBackend`).
+ */
 import { later } from '../../cluster/time.ts'
 import type { Budget } from '../../ports/clock.ts'
 import type { RaftGroup } from '../../ports/insight.ts'
@@ -58,6 +62,7 @@ export class MemberBackend implements Backend {
 
   get group(): RaftGroup | null {
     if (!this.#node) return null
+    // `arrival` says whether this member has joined the group, or else why it still waits.
     const { membership, arrival } = this.#node
     const configured = [...new Set([membership.self, ...this.#options.partners])]
     return { ...membership, configured, ...(arrival.kind === 'arrived' ? {} : { waiting: arrival.reason }) }
@@ -185,15 +190,15 @@ export class ClientBackend implements Backend {
     if (typeof files === 'string') return { kind: 'fatal', text: `raft: ${files}` }
     const client = await RaftClient.create({ addresses, password, tls: files }, this.#deps)
     this.#client = client
-    let earlier: string | null = null
+    let previousReason: string | null = null
     for (;;) {
       const deadline = later(clock.now(), START_PAUSE_MS)
       const time = clock.deadline(deadline, signal)
       const asked = await client.ask({ do: 'membership' }, { deadline, signal: time.signal })
       time.done()
       if (asked.kind === 'answer') return { kind: 'ready' }
-      if (signal.aborted) return { kind: 'stopped', reason: earlier ?? asked.reason }
-      earlier = asked.reason
+      if (signal.aborted) return { kind: 'stopped', reason: previousReason ?? asked.reason }
+      previousReason = asked.reason
       log.info(`The Raft group is not available yet: ${asked.reason}`)
       await clock.sleep(PAUSE_MS * 10, signal)
       if (signal.aborted) return { kind: 'stopped', reason: asked.reason }

@@ -19,8 +19,8 @@ export interface Listing {
 }
 
 /**
- * All keys of the cluster as of one revision. Listings, watch events and this agent's own writes update them, in whatever order they arrive. An
- * older change of a key never replaces a newer one.
+ * An agent's cache of the cluster's DCS keys. Listings, watch events and this agent's own writes update it, in whatever order they arrive. An older
+ * change of a key never replaces a newer one.
  */
 export class Cache {
   readonly #keys = new Map<string, StoredValue>()
@@ -54,7 +54,7 @@ export class Cache {
     })
   }
 
-  /** Applies a change that `newsIn` has returned. @returns the key as it was before */
+  /** Applies a change that `newsIn` has returned, without checking its revision. @returns the key as it was before */
   correct(change: Change): StoredValue | null {
     const before = this.get(change.key)
     this.#apply(change)

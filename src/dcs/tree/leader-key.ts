@@ -10,11 +10,12 @@ import type { Beside, Condition, Tree, Write, WriteOutcome } from './tree.ts'
 const LEADER = KEYS.leader
 const ABSENT: Condition = { kind: 'absent', key: LEADER }
 /** The most attempts that `take` makes if the leader key keeps changing meanwhile. */
-const ROUNDS = 3
+const TAKE_ATTEMPTS = 3
 
 /**
- * The leader lock. The leader key has this member's name as its value, and is bound to its session (spec dcs.md 1.3: acquire, renew, take,
- * release).
+ * The operations on the leader lock, for every kind of DCS (spec dcs.md 1.3). The leader key has this member's name as its value, and is bound to
+ * this member's session, so that it expires without renewal. A request may arrive late or lose its answer, so every write is conditional. In a write,
+ * `when` lists alternative sets of conditions, of which one must hold, and `to: null` deletes the key. `tree.copy` is the agent's cache of the keys.
  */
 export class LeaderKey {
   readonly #tree: Tree
@@ -39,6 +40,7 @@ export class LeaderKey {
     this.#log = log
   }
 
+  /** Creates the leader key if it is absent, and if the keys on which the election was decided (`basis`) have not changed since. */
   async acquire(budget: Budget, basis: ElectionBasis = {}): Promise<StoreOutcome<Lease>> {
     const unchanged = keysAsRead(basis).map(([key, seen]) => asRead(key, seen))
     // The DCS can check the conditions `within` atomically with the write. `prove` checks those `beyond` afterwards.
@@ -47,7 +49,7 @@ export class LeaderKey {
     const outcome = await this.#write([[ABSENT, ...within]], budget)
     // The key is this member's even if an attempt whose answer was lost has created it, in this operation or an earlier one.
     const lease = outcome.kind === 'applied' ? outcome.lease : this.#leaseOfOwn(outcome)
-    if (lease) return this.#proven(lease, budget)
+    if (lease) return this.#leaseIfVerified(lease, budget)
     if (outcome.kind === 'not-applied') {
       this.#uncheckedConditions = null
       this.#log.info('Could not take out TTL lock')
@@ -61,7 +63,11 @@ export class LeaderKey {
     return asLease(outcome, 'refused')
   }
 
-  /** Renews the lock. If the leader key is unchanged, this only prolongs the session. */
+  /**
+   * Renews the lock. If the leader key is unchanged, this only prolongs the session.
+   * @param mayCreate whether a leader key that has expired may be created again
+   * @param beside another write that the DCS may carry out together with the renewal
+   */
   async renew(view: ClusterView, budget: Budget, mayCreate = true, beside?: Beside): Promise<StoreOutcome<Lease>> {
     const text = this.#name
     const session = view.leader?.name === text ? view.leader.session : null
@@ -89,7 +95,7 @@ export class LeaderKey {
       if (outcome.kind !== 'not-applied') return asLease(outcome, 'refused')
       const lease = this.#leaseOfOwn(outcome)
       if (lease) return { kind: 'done', value: lease }
-      if (round === ROUNDS) return { kind: 'refused', reason: 'others keep writing the leader key' }
+      if (round === TAKE_ATTEMPTS) return { kind: 'refused', reason: 'others keep writing the leader key' }
       seen = outcome.present?.version ?? null
     }
   }
@@ -109,7 +115,7 @@ export class LeaderKey {
     const outcome = await writing.finally(() => this.#rewrites.delete(writing))
     if (outcome.kind === 'forbidden' || outcome.kind === 'unknown') return { kind: 'unknown', reason: outcome.reason }
     if (outcome.kind === 'not-applied' && outcome.present?.text !== this.#name)
-      return { kind: 'refused', reason: ownerWords(outcome.present?.text) }
+      return { kind: 'refused', reason: ownerText(outcome.present?.text) }
     // An adapter that has lost an answer reports success if the key has this member's name. But only a new version proves a rewrite.
     if (outcome.kind === 'not-applied' || outcome.version === null || outcome.version === replaces)
       return { kind: 'unknown', reason: 'the DCS did not confirm a new version of the leader key' }
@@ -127,7 +133,7 @@ export class LeaderKey {
     if (outcome.kind === 'applied') return DONE
     if (outcome.kind !== 'not-applied') return { kind: 'unknown', reason: outcome.reason }
     const owner = outcome.present?.text
-    return { kind: 'refused', reason: owner === leader ? `${leader} has rewritten the leader key` : ownerWords(owner) }
+    return { kind: 'refused', reason: owner === leader ? `${leader} has rewritten the leader key` : ownerText(owner) }
   }
 
   async release(budget: Budget): Promise<StoreOutcome> {
@@ -188,7 +194,7 @@ export class LeaderKey {
     return { kind: 'refused', reason: 'what decided the election has changed in the DCS since' }
   }
 
-  async #proven(lease: Lease, budget: Budget): Promise<StoreOutcome<Lease>> {
+  async #leaseIfVerified(lease: Lease, budget: Budget): Promise<StoreOutcome<Lease>> {
     const proof = await this.prove(budget)
     return proof.kind === 'done' ? { kind: 'done', value: lease } : proof
   }
@@ -205,7 +211,7 @@ export class LeaderKey {
   }
 }
 
-function ownerWords(owner: string | undefined): string {
+function ownerText(owner: string | undefined): string {
   return owner === undefined ? 'the leader key is gone' : `${owner} has the leader key`
 }
 

@@ -16,8 +16,8 @@ interface Deps {
 }
 
 /**
- * Follows the znodes of the cluster with one persistent watch, and reads the changed znode after each event. Servers before 3.6 have only
- * one-time watches, so there everything is read again after each event, with new watches.
+ * Keeps the agent's cache of the DCS (`sink`) current on ZooKeeper. It follows the cluster's znodes with one persistent watch, and reads the changed
+ * znode after each event. Servers before 3.6 have only one-time watches, so there everything is read again after each event, with new watches.
  */
 export class NodeSource implements Source {
   readonly #deps: Deps
@@ -36,7 +36,7 @@ export class NodeSource implements Source {
 
   async follow(_revision: string, sink: Sink, signal: AbortSignal): Promise<RoundEnd> {
     const { session } = this.#deps
-    const connection = await this.#within(signal, (budget) => session.connected(budget, 'persist'))
+    const connection = await this.#withRetryTimeout(signal, (budget) => session.connected(budget, 'persist'))
     if (signal.aborted) return DROPPED
     if (typeof connection === 'string') return trouble(connection)
     const pending = new PendingPaths(connection, signal)
@@ -48,10 +48,10 @@ export class NodeSource implements Source {
   }
 
   async #follow(connection: Connection, pending: PendingPaths, sink: Sink, signal: AbortSignal): Promise<RoundEnd> {
-    const isPersistent = this.#hasPersistentWatch ? await this.#watch(connection, signal) : false
+    const isPersistent = this.#hasPersistentWatch ? await this.#addPersistentWatch(connection, signal) : false
     if (typeof isPersistent === 'string') return trouble(isPersistent)
     // From here on each change is reported, by this listing or after it.
-    let listing = await this.#within(signal, (budget) => this.#list(connection, budget, !isPersistent))
+    let listing = await this.#withRetryTimeout(signal, (budget) => this.#list(connection, budget, !isPersistent))
     if (typeof listing === 'string') return signal.aborted ? DROPPED : trouble(listing)
     sink.listed(listing)
     sink.began()
@@ -60,25 +60,27 @@ export class NodeSource implements Source {
       if (signal.aborted) return DROPPED
       if (paths === null) return trouble(connection.ended ?? 'the connection has ended')
       if (isPersistent) {
-        const changes = await this.#within(signal, (budget) => this.#changes(connection, paths, pending, budget))
+        const changes = await this.#withRetryTimeout(signal, (budget) =>
+          this.#readChanges(connection, paths, pending, budget),
+        )
         if (typeof changes === 'string') return trouble(changes)
         if (changes.length > 0) sink.changed(changes)
       } else {
-        listing = await this.#within(signal, (budget) => this.#list(connection, budget, true))
+        listing = await this.#withRetryTimeout(signal, (budget) => this.#list(connection, budget, true))
         if (typeof listing === 'string') return trouble(listing)
         sink.listed(listing)
       }
     }
   }
 
-  #within<T>(signal: AbortSignal, work: (budget: Budget) => Promise<T>): Promise<T> {
+  #withRetryTimeout<T>(signal: AbortSignal, work: (budget: Budget) => Promise<T>): Promise<T> {
     return withBudget(this.#deps.clock, this.#deps.timing().retryTimeoutMs, signal, work)
   }
 
-  async #watch(connection: Connection, signal: AbortSignal): Promise<boolean | string> {
+  async #addPersistentWatch(connection: Connection, signal: AbortSignal): Promise<boolean | string> {
     const { session, base } = this.#deps
     const body = recursiveWatch(base)
-    const asked = await this.#within(signal, (budget) =>
+    const asked = await this.#withRetryTimeout(signal, (budget) =>
       session.ask(connection, REQUEST.addWatch, body, () => undefined, budget),
     )
     if (asked.kind === 'answer') return true
@@ -89,6 +91,7 @@ export class NodeSource implements Source {
 
   #list(connection: Connection, budget: Budget, watch: boolean): Promise<Listing | string> {
     const reader = new NodeReader(this.#deps.session, connection, this.#deps.base, budget)
+    // The server first catches up with ZooKeeper's leader, so that the listing is not stale.
     reader.catchUp()
     return orReason(async () => asListing(await reader.all({ watch })))
   }
@@ -98,7 +101,7 @@ export class NodeSource implements Source {
    * change may be older than the ones just read, and the cache must get changes in order: it assumes that it knows everything before a change that
    * it applies.
    */
-  #changes(
+  #readChanges(
     connection: Connection,
     paths: ReadonlySet<string>,
     pending: PendingPaths,
@@ -150,7 +153,7 @@ class PendingPaths {
     return paths
   }
 
-  /** @returns `null`: there will be no more */
+  /** Waits for the next reported paths. Returns `null` once the connection or the watch has ended. */
   async next(): Promise<ReadonlySet<string> | null> {
     while (!this.isThere) {
       if (this.#ended.some((signal) => signal.aborted)) return null

@@ -1,3 +1,6 @@
+/*
+ * The form with which `kubectl matriarch ui` creates a cluster: its fields, their validation, and the manifest that is built from them.
+ */
 import { isObject, type Json, type JsonObject } from '../../cluster/text/json.ts'
 
 /** The values of the form of `kubectl matriarch ui`, as typed. A ticked box has the value `on`. */
@@ -12,14 +15,14 @@ interface FormField {
 
 const SIZE = { pattern: /^[1-9]\d{0,5}[MGT]i$/, expected: 'a size such as 512Mi or 10Gi' }
 const SQL_NAME = { pattern: /^[a-z][a-z0-9_]{0,62}$/, expected: 'lower-case letters, digits and "_"' }
-const BOX = { pattern: /^(on)?$/, expected: '"on" or nothing' }
+const CHECKBOX = { pattern: /^(on)?$/, expected: '"on" or nothing' }
 
 const WORD = '\\w[-.\\w]{0,221}'
 const OBJECT = '[a-z0-9]([-.a-z0-9]{0,251}[a-z0-9])?'
 const BYTE = '(25[0-5]|2[0-4]\\d|1\\d\\d|[1-9]?\\d)'
 const RANGE = `((${BYTE}\\.){3}${BYTE}/(3[0-2]|[12]?\\d)|[0-9a-f]{0,4}(:[0-9a-f]{0,4}){2,7}/(12[0-8]|1[01]\\d|[1-9]?\\d))`
 const LABEL = '[a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?'
-const whole = (source: string): RegExp => new RegExp(`^(${source})$`)
+const anchored = (source: string): RegExp => new RegExp(`^(${source})$`)
 
 /** The versions in the standard image. They are offered if the operator does not report those of its own image. */
 export const POSTGRESQL_VERSIONS: readonly string[] = ['18', '17', '16', '15', '14']
@@ -83,29 +86,34 @@ export const FORM_FIELDS = {
   memory: { label: 'Memory', initial: '1Gi', ...SIZE },
   database: { label: 'Database', initial: 'app', ...SQL_NAME },
   owner: { label: 'Owner role', initial: 'app', ...SQL_NAME },
-  synchronous: { label: 'Synchronous replication', initial: '', ...BOX },
-  pooler: { label: 'Connection pooler (PgBouncer)', initial: '', ...BOX },
+  synchronous: { label: 'Synchronous replication', initial: '', ...CHECKBOX },
+  pooler: { label: 'Connection pooler (PgBouncer)', initial: '', ...CHECKBOX },
   sources: {
     label: 'Allowed source ranges',
     initial: '',
-    pattern: whole(`| *${RANGE}([, ]+${RANGE}){0,99}[, ]*`),
+    pattern: anchored(`| *${RANGE}([, ]+${RANGE}){0,99}[, ]*`),
     expected: 'ranges such as 198.51.100.0/24, 192.0.2.7/32',
   },
   dnsName: {
     label: 'DNS name',
     initial: '',
-    pattern: whole(`|(?=.{1,253}$)${LABEL}(\\.${LABEL})+`),
+    pattern: anchored(`|(?=.{1,253}$)${LABEL}(\\.${LABEL})+`),
     expected: 'a name such as orders.db.example.com',
   },
   backup: {
     label: 'Backup storage',
     initial: 'none',
-    pattern: whole(Object.keys(BACKUP_STORAGES).join('|')),
+    pattern: anchored(Object.keys(BACKUP_STORAGES).join('|')),
     expected: Object.keys(BACKUP_STORAGES).join(', '),
   },
-  account: { label: 'Storage account', initial: '', pattern: whole(WORD), expected: 'the name of a storage account' },
-  bucket: { label: 'Bucket or container', initial: '', pattern: whole(WORD), expected: 'a name without a path' },
-  region: { label: 'Region', initial: 'us-east-1', pattern: whole(WORD), expected: 'a region such as eu-central-1' },
+  account: {
+    label: 'Storage account',
+    initial: '',
+    pattern: anchored(WORD),
+    expected: 'the name of a storage account',
+  },
+  bucket: { label: 'Bucket or container', initial: '', pattern: anchored(WORD), expected: 'a name without a path' },
+  region: { label: 'Region', initial: 'us-east-1', pattern: anchored(WORD), expected: 'a region such as eu-central-1' },
   endpoint: {
     label: 'Endpoint (optional)',
     initial: '',
@@ -115,13 +123,13 @@ export const FORM_FIELDS = {
   backupSecret: {
     label: 'Secret (optional)',
     initial: '',
-    pattern: whole(`|${OBJECT}`),
+    pattern: anchored(`|${OBJECT}`),
     expected: 'the name of a Secret',
   },
   claim: {
     label: 'Volume claim',
     initial: '',
-    pattern: whole(OBJECT),
+    pattern: anchored(OBJECT),
     expected: 'the name of a PersistentVolumeClaim',
   },
 } as const satisfies Record<string, FormField>
@@ -138,13 +146,13 @@ export function readForm(document: Json | undefined): ClusterForm {
   return Object.fromEntries(KEYS.map((key) => [key, textOf(key)])) as ClusterForm
 }
 
-const OF_STORAGES: readonly string[] = Object.values(BACKUP_STORAGES).flatMap(({ fields }) => fields)
+const STORAGE_FIELDS: readonly string[] = Object.values(BACKUP_STORAGES).flatMap(({ fields }) => fields)
 
 /** Returns an error for each invalid field. `versions` are those in the operator's image, and empty if they are unknown. */
 export function formProblems(form: ClusterForm, versions: readonly string[]): ReadonlyMap<keyof ClusterForm, string> {
-  const asked: readonly string[] = storageOf(form).fields
+  const neededFields: readonly string[] = storageOf(form).fields
   const expectation = (key: keyof ClusterForm): string | null => {
-    if (OF_STORAGES.includes(key) && !asked.includes(key)) return null
+    if (STORAGE_FIELDS.includes(key) && !neededFields.includes(key)) return null
     if (!FORM_FIELDS[key].pattern.test(form[key])) return FORM_FIELDS[key].expected
     if (key === 'version' && versions.length > 0 && !versions.includes(form.version))
       return `one that the image has: ${versions.join(', ')}`

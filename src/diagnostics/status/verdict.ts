@@ -23,8 +23,10 @@ import { outlookWords, waitWords } from './reading/waits.ts'
 import type { Verdict, VerdictCode } from './verdict-codes.ts'
 
 /*
- * Decides the first line of `matriarchctl status`: whether clients can write, and a sentence that says why. The `teller` is the member that
- * reports the status, a member is "heard" if its agent has answered, and the store is the DCS.
+ * Decides the first line of `matriarchctl status`: whether clients can write, and a sentence that says why. The `teller` is the member that reports
+ * the status, a member is "heard" if its agent has answered, and the store is the DCS. A `report` is a member's answer, in which `inRecovery` is
+ * `null` if its agent could not query its PostgreSQL. The rules go from two primaries, through the cases in which the lock holder has answered
+ * (`leaderRule`), to those in which it has not, or the lock is free.
  */
 
 /** One rule of the table. `judge` returns `null` if the rule does not apply. */
@@ -34,7 +36,7 @@ interface VerdictRule {
 }
 
 /** Builds a rule about the member that reports that it holds the lock. */
-function ofLeader(name: string, judge: (leader: HeardMember, facts: ClusterFacts) => Verdict | null): VerdictRule {
+function leaderRule(name: string, judge: (leader: HeardMember, facts: ClusterFacts) => Verdict | null): VerdictRule {
   return {
     name,
     judge(facts) {
@@ -59,24 +61,24 @@ export const VERDICT_RULES: readonly VerdictRule[] = [
       return say('two-primaries', `${namesText(primaries)} take writes. ${todo}`)
     },
   },
-  ofLeader('the partner site has a primary too', ({ name, report: { otherSite } }) =>
+  leaderRule('the partner site has a primary too', ({ name, report: { otherSite } }) =>
     otherSite?.fault?.cause === 'two_primaries' && otherSite.fault.isLasting
       ? say('two-primaries', `${name} takes writes, and so does ${otherSite.leader} in the partner site: see below.`)
       : null,
   ),
-  ofLeader('the server of the leader does not run yet, or no longer', ({ name, report }) =>
+  leaderRule('the server of the leader does not run yet, or no longer', ({ name, report }) =>
     report.state === 'running' || report.state === 'unknown'
       ? null
       : say('not-writable', `${name} has the lock, and its PostgreSQL is not up: ${report.action ?? report.state}.`),
   ),
-  ofLeader('the leader makes no progress', ({ name, report: { progress } }, facts) => {
+  leaderRule('the leader makes no progress', ({ name, report: { progress } }, facts) => {
     const stall = writeStall(progress)
     if (!stall || stall.cause === 'commits_wait') return null
     // If the leader does not reach the DCS, the end of its lease decides the failover, not the stall timeout.
     const next = hearsStore(facts, name) ? failoverWords(progress.failover) : ''
     return say('not-writable', `${name} has the lock: ${stallWords(stall)}.${next}`)
   }),
-  ofLeader('the leader has no connection slot for its agent', ({ name, report }) =>
+  leaderRule('the leader has no connection slot for its agent', ({ name, report }) =>
     report.inRecovery === null && hasStall(report, 'connections_full')
       ? say(
           'not-known',
@@ -84,12 +86,12 @@ export const VERDICT_RULES: readonly VerdictRule[] = [
         )
       : null,
   ),
-  ofLeader('the agent of the leader waits for a lock to log in', ({ name, report }) =>
+  leaderRule('the agent of the leader waits for a lock to log in', ({ name, report }) =>
     report.inRecovery === null && hasStall(report, 'logins_wait')
       ? say('not-known', `${name} has the lock. New logins wait, the agent's too. Open sessions may still write.`)
       : null,
   ),
-  ofLeader('the server of the leader refuses its agent', ({ name, report }) =>
+  leaderRule('the server of the leader refuses its agent', ({ name, report }) =>
     report.inRecovery === null && report.problems.some(({ code }) => code === 'cannot_log_in')
       ? say(
           'not-known',
@@ -97,7 +99,7 @@ export const VERDICT_RULES: readonly VerdictRule[] = [
         )
       : null,
   ),
-  ofLeader('the server of the leader refuses the query of its agent', ({ name, report }) =>
+  leaderRule('the server of the leader refuses the query of its agent', ({ name, report }) =>
     report.inRecovery === null && report.problems.some(({ code }) => code === 'cannot_query')
       ? say(
           'not-known',
@@ -105,23 +107,23 @@ export const VERDICT_RULES: readonly VerdictRule[] = [
         )
       : null,
   ),
-  ofLeader('the server of the leader does not answer', ({ name, report }) =>
+  leaderRule('the server of the leader does not answer', ({ name, report }) =>
     report.inRecovery === null || report.state === 'unknown'
       ? say('not-writable', `${name} has the lock, and its PostgreSQL does not answer its agent.`)
       : null,
   ),
-  ofLeader('the postmaster of the leader is suspended', ({ name, report }) =>
+  leaderRule('the postmaster of the leader is suspended', ({ name, report }) =>
     report.isSuspended
       ? say('not-writable', `${name} has the lock, and its PostgreSQL takes no new connections.`)
       : null,
   ),
-  ofLeader('a standby cluster is read-only', ({ name, report }, { settings }) => {
+  leaderRule('a standby cluster is read-only', ({ name, report }, { settings }) => {
     const remote = settings.standbyCluster
     if (!remote || !report.inRecovery) return null
     const source = remote.host === null ? 'an archive' : `${remote.host}:${remote.port ?? 5432}`
     return say('follows', `${name} leads a standby cluster, which follows ${source} and is read-only by design.`)
   }),
-  ofLeader('the promotion of the leader waits for replay', ({ name, report }) =>
+  leaderRule('the promotion of the leader waits for replay', ({ name, report }) =>
     report.inRecovery && hasStall(report, 'replay_stuck')
       ? say(
           'not-writable',
@@ -129,15 +131,15 @@ export const VERDICT_RULES: readonly VerdictRule[] = [
         )
       : null,
   ),
-  ofLeader('the leader waits until its standbys have its WAL', ({ name, report }) => {
+  leaderRule('the leader waits until its standbys have its WAL', ({ name, report }) => {
     const wait = report.problems.find(({ code }) => code === 'clients_not_admitted')
     return wait ? say('not-writable', `${name} leads. ${wait.text}.${outlookOf(report)}`) : null
   }),
-  ofLeader('the leader is being promoted', ({ name, report: { inRecovery, wait } }) => {
+  leaderRule('the leader is being promoted', ({ name, report: { inRecovery, wait } }) => {
     const state = wait ? `is not promoted yet. ${waitWords('It', wait)}` : 'is being promoted.'
     return inRecovery ? say('not-writable', `${name} has the lock and ${state}`) : null
   }),
-  ofLeader('nothing reaches the disk of the leader', ({ name, report }) =>
+  leaderRule('nothing reaches the disk of the leader', ({ name, report }) =>
     report.stuck?.on === 'disk'
       ? say(
           'not-writable',
@@ -145,15 +147,15 @@ export const VERDICT_RULES: readonly VerdictRule[] = [
         )
       : null,
   ),
-  ofLeader('the data disk of the leader is full', ({ name, report }) =>
+  leaderRule('the data disk of the leader is full', ({ name, report }) =>
     isDataDiskFull(report) ? say('not-writable', `${name} leads, and its data disk is full: no table can grow.`) : null,
   ),
-  ofLeader('the server of the leader refuses writes', ({ name, report }) => {
+  leaderRule('the server of the leader refuses writes', ({ name, report }) => {
     // Without free inodes PostgreSQL cannot create files, so that counts like wraparound or a read-only default.
     const refusal = report.problems.find((one) => one.code === 'writes_refused' || reasonsOf(one).includes('no_inodes'))
     return refusal ? say('not-writable', `${name} leads, but ${refusal.text.split(/[.:] /)[0]}.`) : null
   }),
-  ofLeader('commits wait for a synchronous standby', ({ name, report }) => {
+  leaderRule('commits wait for a synchronous standby', ({ name, report }) => {
     return report.stuck?.on === 'standby'
       ? say(
           'commits-wait',
@@ -161,12 +163,12 @@ export const VERDICT_RULES: readonly VerdictRule[] = [
         )
       : null
   }),
-  ofLeader('the closed side of an upgrade takes no clients', ({ name, report }) =>
+  leaderRule('the closed side of an upgrade takes no clients', ({ name, report }) =>
     report.isClosed
       ? say('follows', `${name} leads, and takes no clients during an upgrade: see matriarchctl upgrade status.`)
       : null,
   ),
-  ofLeader('strict synchronous mode has no standby', ({ name, report }, { settings }) => {
+  leaderRule('strict synchronous mode has no standby', ({ name, report }, { settings }) => {
     if (syncMode(settings) === 'off' || !settings.synchronousModeStrict || settings.paused || report.hasSyncStandby)
       return null
     const names = report.commitSettings?.standbyNames
@@ -180,7 +182,7 @@ export const VERDICT_RULES: readonly VerdictRule[] = [
       ? say('not-known', `${alone}, and it does not report whether commits wait for one.`)
       : say('commits-wait', `${alone}, and synchronous_mode_strict makes commits wait for one.`)
   }),
-  ofLeader('the leader hears neither the store nor another member', ({ name, report }, facts) => {
+  leaderRule('the leader hears neither the store nor another member', ({ name, report }, facts) => {
     const isAlone = facts.members.length > 1 && heardMembers(facts).length === 1
     const heard = report.storeHeardMsAgo ?? 0
     if (!isAlone || (!report.isStoreSilent && heard <= facts.settings.loopWaitMs + 1_000)) return null
@@ -189,7 +191,7 @@ export const VERDICT_RULES: readonly VerdictRule[] = [
       `${name} reports itself as leader. For ${spanText(heard)} it has reached neither the DCS nor another member.`,
     )
   }),
-  ofLeader('the leader goes on without the store', ({ name, report }) =>
+  leaderRule('the leader goes on without the store', ({ name, report }) =>
     report.failsafeActive
       ? say(
           'writable-without-store',
@@ -197,24 +199,24 @@ export const VERDICT_RULES: readonly VerdictRule[] = [
         )
       : null,
   ),
-  ofLeader('the leader has no connection slot for clients', ({ name, report }) =>
+  leaderRule('the leader has no connection slot for clients', ({ name, report }) =>
     hasStall(report, 'connections_full')
       ? say('writable', `${name} leads. Only open sessions can write: new connections fail with "too many clients".`)
       : null,
   ),
-  ofLeader('logins to the leader wait for a lock', ({ name, report }) =>
+  leaderRule('logins to the leader wait for a lock', ({ name, report }) =>
     hasStall(report, 'logins_wait')
       ? say('writable', `${name} leads. Only open sessions can write: new logins wait for a lock.`)
       : null,
   ),
-  ofLeader('the agent of the leader has only its old session', ({ name, report }) =>
+  leaderRule('the agent of the leader has only its old session', ({ name, report }) =>
     report.problems.some(({ code }) => code === 'cannot_log_in')
       ? say('not-known', `${name} leads. Open sessions can write, but a new login of its agent fails: see below.`)
       : null,
   ),
-  ofLeader('the leader takes writes', ({ name }, { view, at }) => {
+  leaderRule('the leader takes writes', ({ name }, { view, at }) => {
     const last = view.history?.records?.at(-1)
-    const since = last?.leader === name && last.at !== null ? epoch(last.at) : null
+    const since = last?.leader === name && last.at !== null ? timestampMs(last.at) : null
     return say(
       'writable',
       since === null || since > at ? `${name} leads.` : `${name} leads, for ${spanText(at - since)}.`,
@@ -245,6 +247,7 @@ export const VERDICT_RULES: readonly VerdictRule[] = [
     judge(facts) {
       const heard = heardMembers(facts)
       const owner = lockOwner(facts.view)
+      // A member that waits because a primary may still run makes the verdict unknown.
       const waitingMember =
         owner === null &&
         heard.find(
@@ -306,6 +309,7 @@ export const VERDICT_RULES: readonly VerdictRule[] = [
       if (!silent || !hearsStore(facts)) return null
       const { name, silentForMs } = silent
       const next = afterLockExpiryText(facts, silentForMs)
+      // `silentOwner` is what the lock holder's PostgreSQL has answered when it was asked directly.
       if (facts.silentOwner === 'primary')
         return say('writable', `${name} leads, and its agent does not answer: its PostgreSQL does. ${next}`)
       if (facts.silentOwner === null)
@@ -342,12 +346,15 @@ export function primariesOf(facts: ClusterFacts): {
 export function verdictOf(facts: ClusterFacts): Verdict {
   for (const rule of VERDICT_RULES) {
     const verdict = rule.judge(facts)
-    if (verdict) return paused(facts, verdict)
+    if (verdict) return withPauseWarning(facts, verdict)
   }
   const silent = facts.members.filter(({ report }) => report === null).map(({ name }) => name)
   const unheard = silent.length === 0 ? '' : ` ${namesText(silent)} ${silent.length === 1 ? 'does' : 'do'} not answer.`
   const store = hearsStore(facts) ? '' : ` The DCS has not answered for ${spanText(facts.storeHeardMsAgo)}.`
-  return paused(facts, say('not-known', `${facts.teller} cannot tell whether there is a primary.${unheard}${store}`))
+  return withPauseWarning(
+    facts,
+    say('not-known', `${facts.teller} cannot tell whether there is a primary.${unheard}${store}`),
+  )
 }
 
 const outlookOf = ({ wait }: HeardMember['report']): string => (wait ? ` ${outlookWords(wait)}` : '')
@@ -357,7 +364,7 @@ function say(code: VerdictCode, sentence: string): Verdict {
 }
 
 /** Every verdict mentions a pause, because a forgotten pause turns the next failure into an outage. */
-function paused({ settings }: ClusterFacts, { code, sentence }: Verdict): Verdict {
+function withPauseWarning({ settings }: ClusterFacts, { code, sentence }: Verdict): Verdict {
   return { code, sentence: settings.paused ? `${sentence} Automatic failover is OFF.` : sentence }
 }
 
@@ -394,7 +401,7 @@ function afterLockExpiryText(facts: ClusterFacts, silentForMs: number | null): s
   return `Its lock ends ${when} unless it comes back. Then ${namesText(next, 'or')} takes over by itself.`
 }
 
-function epoch(text: string): number | null {
+function timestampMs(text: string): number | null {
   const at = parseTimestamp(text)
   return at && epochMs(at)
 }

@@ -32,6 +32,7 @@ import {
 type Scope = Asker & PositionSources & Pick<Cycle, 'alarm' | 'problems' | 'slots'>
 
 const POLL_MS = 5
+/** One cycle polls for at most this long. A longer wait goes on in the next cycle. */
 const IN_CYCLE_MS = 1000
 const ASK_DELAYED_MS = 200
 /** A wait for the standbys is reported only after this time. A shorter one is part of many failovers, and needs no operator. */
@@ -39,15 +40,16 @@ const REPORT_MS = 2000
 
 /**
  * Lets the standbys stream from a leader that is not promoted yet.
- * @param heard the statuses that the voters have reported in this cycle, since the lock was taken
+ * @param voterStatuses the statuses that the voters have reported in this cycle, since the lock was taken
  * @returns why the leader goes on waiting for its standbys; `null`: it may be promoted
  */
-export async function letStandbysCatchUp(c: Scope, heard: readonly PeerStatus[] = []): Promise<Wait | null> {
+export async function letStandbysCatchUp(c: Scope, voterStatuses: readonly PeerStatus[] = []): Promise<Wait | null> {
   const { memory, clock, log, view } = c
+  // The `sync` key still names the previous leader. That leader has crashed unless it has published a shutdown position.
   if (!isSyncLeader(view.sync, c.name))
     noteCrashedLeader(memory, view.status.shutdownLsn === undefined ? view.sync.leader : null)
   const { since } = waitOf(c)
-  const verdict = mustCatchUp(c) ? await pollStandbys(c, heard) : await findOnlyDelayed(c)
+  const verdict = mustCatchUp(c) ? await pollStandbys(c, voterStatuses) : await findOnlyDelayed(c)
   const waitedMs = Math.round(elapsedMs(since, clock.now()))
   if (verdict?.kind === 'wait') {
     const text = `PostgreSQL stays read-only: ${verdict.because}`
@@ -88,8 +90,9 @@ function mustCatchUp(c: Scope): boolean {
   // The leader in the `sync` key may be an election winner that was never promoted, and not a former primary. Such a winner is a replica too, but it
   // is still on a timeline before the one that it has reserved in `status`.
   const stillRunsAsReplica = old?.role === 'replica' && (old.timeline ?? 0) >= (view.status.timeline ?? 0)
-  const isOnOldPrimary = view.status.shutdownLsn !== undefined || old?.role === 'demoted' || stillRunsAsReplica
-  return !isOnOldPrimary && !(memory.lease.taken && memory.freeLock.win === 'order')
+  const oldPrimaryHasAllWal = view.status.shutdownLsn !== undefined || old?.role === 'demoted' || stillRunsAsReplica
+  // `order`: this member has won the lock because a manual failover named it.
+  return !oldPrimaryHasAllWal && !(memory.lease.taken && memory.freeLock.win === 'order')
 }
 
 /**
@@ -98,11 +101,12 @@ function mustCatchUp(c: Scope): boolean {
  */
 async function findOnlyDelayed(c: Scope): Promise<CatchUpVerdict | null> {
   const verdictOn = (standbys: readonly Standby[]) => judgeDelayed(c, standbys, c.memory.sync.crashedLeader)
-  const suspects = possibleStandbys(c)
+  const possiblyDelayed = possibleStandbys(c)
     .filter(({ data }) => (data.replayLsn ?? 0) < (data.receiveLsn ?? 0))
     .map(({ name }): Standby => ({ name, lsn: null, timeline: null, state: 'delayed' }))
-  if (!needsStandbys(c) || !verdictOn(suspects)) return null
-  const haveAnswered = (some: readonly Standby[]) => suspects.every(({ name }) => some.some((one) => one.name === name))
+  if (!needsStandbys(c) || !verdictOn(possiblyDelayed)) return null
+  const haveAnswered = (some: readonly Standby[]) =>
+    possiblyDelayed.every(({ name }) => some.some((one) => one.name === name))
   return verdictOn(await askStandbys(c, withDistance(ASK_DELAYED_MS, 'request', c.peers), haveAnswered))
 }
 
@@ -110,12 +114,12 @@ async function findOnlyDelayed(c: Scope): Promise<CatchUpVerdict | null> {
  * Polls the standbys' WAL positions for a part of the cycle. Their agents are asked only once, and a silent agent does not delay the polls of this
  * server's WAL senders.
  */
-async function pollStandbys(c: Scope, heard: readonly PeerStatus[]): Promise<CatchUpVerdict> {
+async function pollStandbys(c: Scope, voterStatuses: readonly PeerStatus[]): Promise<CatchUpVerdict> {
   const { clock, signal } = c
   const end = await ownPosition(c)
   const poll = async (answered: readonly Standby[]): Promise<CatchUpVerdict> =>
-    judge(c, end, [...answered, ...(await streamingStandbys(c, end?.timeline ?? null))])
-  let verdict = await poll(standbysAmong(heard))
+    recordAndJudge(c, end, [...answered, ...(await streamingStandbys(c, end?.timeline ?? null))])
+  let verdict = await poll(standbysAmong(voterStatuses))
   const isOver = (): boolean => verdict.kind === 'replicated' || verdict.isFinal === true
   if (isOver()) return verdict
   let answered: readonly Standby[] = []
@@ -143,16 +147,20 @@ export function waitOf({ memory, clock }: Pick<Cycle, 'memory' | 'clock'>): Catc
   return memory.sync.catchUp ?? { since: clock.now(), movedAt: clock.now(), reached: {} }
 }
 
-/** @param reports may name a member twice, in which case its highest position counts */
-function judge(c: Scope, end: CatchUpFacts['end'], reports: readonly Standby[]): CatchUpVerdict {
+/**
+ * Records which standbys have advanced, and when one last did, and then asks the rule whether to go on waiting.
+ * @param end where this leader's WAL ends
+ * @param reports may name a member twice, in which case its highest position counts
+ */
+function recordAndJudge(c: Scope, end: CatchUpFacts['end'], reports: readonly Standby[]): CatchUpVerdict {
   const { name, view, settings } = c
-  const rising = reports.toSorted((a, b) => (a.lsn ?? 0) - (b.lsn ?? 0))
+  const byPosition = reports.toSorted((a, b) => (a.lsn ?? 0) - (b.lsn ?? 0))
   const names = new Set([...possibleStandbys(c), ...reports].map((one) => one.name))
   const standbys = [...names].map((standby): Standby => {
     const unknown = { name: standby, lsn: null, timeline: null }
     const data = memberNamed(view, standby)?.data
     if (data?.role === 'uninitialized' || data?.state === 'creating replica') return { ...unknown, state: 'empty' }
-    return rising.findLast((one) => one.name === standby) ?? { ...unknown, state: 'silent' }
+    return byPosition.findLast((one) => one.name === standby) ?? { ...unknown, state: 'silent' }
   })
   const now = c.clock.now()
   const before = waitOf(c)

@@ -13,6 +13,7 @@ import type { Cycle } from '../world.ts'
 import { demoteCluster } from './demotion.ts'
 import { stepDown } from './step-down.ts'
 
+/** Stops a server that takes writes, or is about to, although this member does not have the lock. */
 export async function endWrites(c: Cycle, { server, lock, action }: Survey): Promise<CycleResult> {
   // Only the `pre_promote` script runs so far, and the server can stay up as a standby.
   if (c.memory.promotion.prePromote === 'running') {
@@ -24,6 +25,7 @@ export async function endWrites(c: Cycle, { server, lock, action }: Survey): Pro
     await stepDown(c, 'lock lost during a long action')
     return result('lock-lost-during-action', action.text)
   }
+  // The server is still starting, and would take writes once it is up.
   if (server === 'opening') {
     await stepDown(c, 'lock lost while starting')
     return result('lock-lost-while-starting')
@@ -34,6 +36,7 @@ export async function endWrites(c: Cycle, { server, lock, action }: Survey): Pro
   return outcome
 }
 
+/** Chooses the cycle's message. `lost`: the renewal was refused. `beaten`: this member lost the election. `stood back`: it did not run. */
 function whyDeposed(c: Pick<Cycle, 'identity' | 'settings'>, lock: Facts['lock']): CycleResult {
   if (lock === 'lost') return result('demoted-renewal-refused')
   if (lock === 'beaten') return result('demoted-race-lost')
@@ -42,6 +45,7 @@ function whyDeposed(c: Pick<Cycle, 'identity' | 'settings'>, lock: Facts['lock']
   return result(c.settings.standbyCluster ? 'not-primary-in-standby-cluster' : 'demote-no-lock')
 }
 
+/** The cluster is configured as a standby cluster, so the primary that has the lock must begin to follow the remote primary. */
 export function demoteToStandbyLeader(c: Cycle, facts: Facts): CycleResult {
   return facts.isPaused ? toleratePrimary(c, facts) : beginClusterDemotion(c, result('not-primary-following-remote'))
 }

@@ -16,8 +16,10 @@ export function endIdleness({ memory }: Pick<Cycle, 'memory'>): void {
 }
 
 /**
- * A lock holder whose server never becomes a primary must not keep the lock for ever. It gets as long as a start may take, and
- * gives up only where another member can take over. For a primary that stalls see failures/stalled-primary.ts.
+ * A lock holder whose server never becomes a primary, an "idle primary", must not keep the lock for ever. It gets `primary_start_timeout`, and at
+ * least `ttl`. Then it steps down, but only if another member can take over that has not tried yet. For a primary that stalls, see
+ * stalled-primary.ts.
+ * @returns `null` if the member keeps the lock
  */
 export async function endIdlePrimary(c: Cycle): Promise<CycleResult | null> {
   const { memory, settings, postgres, clock } = c
@@ -32,9 +34,10 @@ export async function endIdlePrimary(c: Cycle): Promise<CycleResult | null> {
   memory.idleness = { since }
   const isOverdue = elapsedMs(since, now) >= Math.max(settings.primaryStartTimeoutMs, settings.ttlMs)
   if (!isOverdue || !(await hasUntriedSuccessor(c, {}))) {
-    // A server that never got the request cannot open for writes, so the lock can move sooner, and without a stop.
-    const isRefused = memory.promotion.failed && postgres.role === 'replica' && !c.fence.isRunning
-    return isRefused
+    // The server never got the request to promote, so it cannot open for writes. The lock can therefore move sooner, and without a stop of the
+    // server.
+    const hasPromoteFailed = memory.promotion.failed && postgres.role === 'replica' && !c.fence.isRunning
+    return hasPromoteFailed
       ? waitOrPassOn(c, 'obstacle', since, "the request to promote PostgreSQL fails, as its agent's log explains")
       : null
   }

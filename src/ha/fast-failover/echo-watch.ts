@@ -1,10 +1,11 @@
 /**
- * With `fast_failover_agent_grace`, the primary's lease guard keeps the peer lease while the primary's agent sends no heartbeats. It does so with
- * echoes: queries in a session on each voter's PostgreSQL. The voter's agent does not receive these, so it looks at that session in
- * `pg_stat_activity`. A changed `state_change` (the mark) counts as a heartbeat, and prolongs the voter's promise not to revoke the leader key.
+ * In fast failover, each replica (a voter) answers the primary's heartbeats with a promise not to revoke the leader key for a short time. The
+ * primary's peer lease rests on these promises. With `fast_failover_agent_grace`, the primary's lease guard keeps that lease while the primary's
+ * agent sends no heartbeats. It does so with echoes: queries in a session on each voter's PostgreSQL. The voter's agent does not receive these, so it
+ * polls that session in `pg_stat_activity`. A changed `state_change` (the mark) counts as a heartbeat, and prolongs the promise.
  *
- * Invariant: the lease from this voter ends before its promise does, unless the session has changed since the last look. The guard counts an answer
- * only while that lease runs. So a look that begins after the lease and finds no change proves that no echo will ever count again. Marks are only
+ * Invariant: the lease from this voter ends before its promise does, unless the session has changed since the last poll. The guard counts an answer
+ * only while that lease runs. So a poll that begins after the lease and finds no change proves that no echo will ever count again. Marks are only
  * compared for equality, so a step of the wall clock does not matter.
  */
 import type { EchoSession } from '../../cluster/keys/peer-lease.ts'
@@ -13,9 +14,9 @@ import type { PeerLeaseContext } from './context.ts'
 import { echoesEndMs, GUARD_SHARE } from './timing.ts'
 import type { Vote } from './vote.ts'
 
-/** While heartbeats arrive, a look only shows that the session exists and that PostgreSQL answers. */
+/** While heartbeats arrive, a poll only shows that the session exists and that PostgreSQL answers. */
 const AT_REST_MS = 5000
-/** Without heartbeats the voter looks four times per timeout, because a change prolongs the promise from the moment at which it is seen. */
+/** Without heartbeats the voter polls four times per timeout, because a change prolongs the promise from the moment at which it is seen. */
 const LOOKS_PER_TIMEOUT = 4
 
 type Scope = Pick<PeerLeaseContext, 'clock' | 'signal' | 'echoes' | 'log'>
@@ -33,7 +34,7 @@ export class EchoWatch {
   readonly #vote: WatchedVote
   #mark: string | null = null
   #state: 'seen' | 'gone' | 'unknown' = 'unknown'
-  /** When the last look began, and the last one that saw the session. */
+  /** When the last poll began, and when the last one began that saw the session. */
   #triedAt: Instant = LONG_AGO
   #seenAt: Instant = LONG_AGO
   #lastHeartbeatAt: Instant = LONG_AGO
@@ -47,7 +48,10 @@ export class EchoWatch {
     this.#vote = vote
   }
 
-  /** @returns whether the voter watches the session, which permits the guard's echoes */
+  /**
+   * Records a heartbeat of the primary's agent, and starts the polling if it does not run.
+   * @returns whether the voter sees the session, which permits the guard's echoes
+   */
   noteHeartbeat({ enrolledMs }: Vote, graceMs: number): boolean {
     const { clock, log } = this.#c
     this.#lastHeartbeatAt = clock.now()
@@ -62,7 +66,7 @@ export class EchoWatch {
     return this.#c.clock.now() < this.#endsAt && this.#seenAt < leaseOverAt(vote)
   }
 
-  /** Notes that the session takes no more echoes. It may have answered one just now. */
+  /** Records that the session takes no more echoes. It may have answered one just now, so the promise is prolonged once more. */
   close(): void {
     if (this.#c.clock.now() < this.#endsAt) this.#vote.prolong(null)
     this.#state = 'gone'
@@ -84,6 +88,7 @@ export class EchoWatch {
     this.#isRunning = false
   }
 
+  /** The earliest of: a quarter of the timeout without news, the regular poll, and the deciding poll at the end of the lease. */
   #nextLookAt(vote: Vote): Instant {
     const silentSince = this.#state === 'seen' ? Math.max(this.#lastHeartbeatAt, this.#triedAt) : this.#triedAt
     const lastAt = this.#triedAt < leaseOverAt(vote) ? leaseOverAt(vote) : Number.POSITIVE_INFINITY

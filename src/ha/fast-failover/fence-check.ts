@@ -1,10 +1,11 @@
 /**
- * Checks that the lease guard has suspended a primary whose heartbeats have ended. The protocol does not rely on this check, which catches a
- * primary whose guard was killed together with its agent.
+ * In fast failover, a replica revokes the leader key when the primary's heartbeats end. By then the primary's lease guard must have suspended its
+ * server. The replica probes that server to check this. The protocol does not rely on the check, which catches a primary whose guard was killed
+ * together with its agent.
  *
- * The revocation and the election do not wait for the probe, but look whether its answer has come. Only the promotion waits, and only for a
- * server that has answered since its heartbeats ended, for twice the time that it took then. So a lost host delays nothing, and a distant or
- * busy one gets the time that it needs.
+ * The revocation and the election do not wait for a probe, but use its answer if it has come. Only the promotion waits, for twice the answer time
+ * that `measure` has found, and only if the server answered then. So a lost host delays nothing, and a distant or busy one gets the time that it
+ * needs.
  */
 import type { Member } from '../../cluster/keys/member.ts'
 import { elapsedMs, type Instant, LONG_AGO, later } from '../../cluster/time.ts'
@@ -26,9 +27,9 @@ export class FenceCheck {
   readonly dueAt: Instant
   #answeredAt: Instant = LONG_AGO
   #probedAt: Instant = LONG_AGO
-  #tookMs = 0
+  #answerTimeMs = 0
   #hasShownLifeSinceProbe = false
-  #sentLsn: Lsn | null = null
+  #lastSentLsn: Lsn | null = null
 
   constructor(context: Prober, primary: Member, dueAt: Instant) {
     this.#c = context
@@ -46,7 +47,8 @@ export class FenceCheck {
    */
   get isUnfenced(): boolean {
     return (
-      this.#answeredAt >= this.dueAt && elapsedMs(this.#answeredAt, this.#probedAt) < LATE_GUARD_MS + 2 * this.#tookMs
+      this.#answeredAt >= this.dueAt &&
+      elapsedMs(this.#answeredAt, this.#probedAt) < LATE_GUARD_MS + 2 * this.#answerTimeMs
     )
   }
 
@@ -61,13 +63,13 @@ export class FenceCheck {
 
   /** When a server that runs should have answered the last probe. */
   get answerDueAt(): Instant {
-    return later(this.#probedAt, 2 * this.#tookMs)
+    return later(this.#probedAt, 2 * this.#answerTimeMs)
   }
 
   /** Times an answer while the peer lease still runs. That answer says nothing about the guard. */
   async measure(): Promise<void> {
     const sentAt = this.#c.clock.now()
-    if (await this.#answers()) this.#tookMs = elapsedMs(sentAt, this.#c.clock.now())
+    if (await this.#serverAnswers()) this.#answerTimeMs = elapsedMs(sentAt, this.#c.clock.now())
   }
 
   /** Begins a probe, and returns after `forMs` whether or not it has been answered. */
@@ -75,18 +77,18 @@ export class FenceCheck {
     const { clock, signal } = this.#c
     this.#hasShownLifeSinceProbe = false
     this.#probedAt = clock.now()
-    void this.#answers().then((hasAnswered) => {
+    void this.#serverAnswers().then((hasAnswered) => {
       if (!hasAnswered) return
       this.#answeredAt = clock.now()
       this.#hasShownLifeSinceProbe = true
     })
-    void this.#lookForWal()
-    void clock.sleep(forMs / 2, signal).then(() => this.#lookForWal())
+    void this.#checkForNewWal()
+    void clock.sleep(forMs / 2, signal).then(() => this.#checkForNewWal())
     await clock.sleep(forMs, signal)
   }
 
-  /** No login is made, so an expired password or a full `max_connections` hides nothing. */
-  async #answers(): Promise<boolean> {
+  /** Tries to connect without a login, so that an expired password or a full `max_connections` cannot hide a running server. */
+  async #serverAnswers(): Promise<boolean> {
     const { clock, signal, probes } = this.#c
     const url = this.primary.data.connUrl
     return (
@@ -94,12 +96,15 @@ export class FenceCheck {
     )
   }
 
-  /** Open sessions may go on writing while a firewall or a frozen postmaster keeps new connections out. */
-  async #lookForWal(): Promise<void> {
+  /**
+   * New WAL from the primary also shows that it runs. Open sessions may go on writing while a firewall or a frozen postmaster keeps new connections
+   * out.
+   */
+  async #checkForNewWal(): Promise<void> {
     const look = await this.#c.sql.look(this.#c.signal)
     if (look.kind !== 'observed' || !streamsFrom(look.observation, this.primary)) return
     const sent = look.observation.walReceiver?.latestEndLsn ?? null
-    if (sent !== null && sent > (this.#sentLsn ?? sent)) this.#hasShownLifeSinceProbe = true
-    this.#sentLsn = sent
+    if (sent !== null && sent > (this.#lastSentLsn ?? sent)) this.#hasShownLifeSinceProbe = true
+    this.#lastSentLsn = sent
   }
 }

@@ -1,7 +1,7 @@
 /**
- * When the leader lock is free, several members may run for it at once. The rules (take-lock.ts) decide whether this one should, and the DCS lets
- * only one create the key. The facts can change while the request is on its way, so the winner checks its failsafe promise again, and has won only
- * if its lease still runs after the next read.
+ * One member's run for the free leader lock. Several members may run at once: the rules (take-lock.ts) decide whether this one should, and the DCS
+ * lets only one create the key. The facts can change while that request is on its way. So the winner checks again that it has not promised a primary
+ * in failsafe mode not to lead, and it has won only if its lease still runs after the next read of the DCS.
  */
 import { withDistance } from '../../cluster/distance.ts'
 import { pending } from '../../cluster/keys/failover-request.ts'
@@ -31,29 +31,36 @@ import { judgeCandidacy } from './take-lock.ts'
 const STALLED_DISK_MS = 2000
 
 /**
- * A standby that stands back gives the winner this long to take the lock. Otherwise the standby would clear `primary_conninfo` and
- * then set it again, and the new leader would wait for both reloads before its promotion.
+ * A standby that does not run for the lock gives the winner this long to take the lock. Otherwise the standby would clear `primary_conninfo` and then
+ * set it again, and the new leader would wait for both reloads before its promotion.
  */
-const WINNER_MS = 250
+const WAIT_FOR_WINNER_MS = 250
 
 /**
- * An election changes only the lock. What then happens to the server follows from the member's situation.
- * @returns `own key`: the cycle's view was outdated, and this member has the lock already
+ * An election changes only the lock. What then happens to the server follows from the member's situation. The results are:
+ * - `won`: this member leads.
+ * - `deferred`: `primary_race_backoff` has put the election off.
+ * - `stood back`: the rules keep this member from running.
+ * - `beaten`: another member was faster, or this one has released the lock again.
+ * - `unknown`: the DCS has not answered the request for the lock.
+ * - `unconfirmed`: the DCS has granted the lock, but after the next read this member does not count as the leader.
+ * - `own key`: the cycle's view was outdated, and this member has the lock already.
  */
 export async function runForLock(
   c: ElectionSources & OwnMember & StoreReader & Pick<Cycle, 'alarm'>,
 ): Promise<Facts['lock'] | 'own key'> {
   // The other members find a leader's server through its member key, so that key must exist before the lock does.
   if (!memberNamed(c.view, c.name)) await publishMember(c, c.signal)
-  if (await mayPrimaryReturn(c)) return 'deferred'
+  if (await isInRaceBackoff(c)) return 'deferred'
   // A promotion would hang on this disk, so an equally good member goes first.
   if (c.postgres.role === 'replica' && isDiskStalled(c.memory)) await awaitNextLeader(c, STALLED_DISK_MS, c.signal)
   if (!(await judgeCandidacy(c))) {
     // Without a leader, a replica of a standby cluster would connect to the remote primary, and take the slot that the winner needs there.
-    const isAboutToTurn = c.postgres.role === 'replica' && !c.settings.paused && chooseUpstream(c)?.kind !== 'member'
+    const wouldLeaveUpstream =
+      c.postgres.role === 'replica' && !c.settings.paused && chooseUpstream(c)?.kind !== 'member'
     // A rule that polls expects this member to enter the election again soon, so it must not wait for a winner.
     const isPolling = c.alarm.at !== null && elapsedMs(c.clock.now(), c.alarm.at) <= LOOK_AGAIN_MS
-    await (isAboutToTurn && !isPolling ? reloadWithWinner(c) : reloadView(c))
+    await (wouldLeaveUpstream && !isPolling ? reloadWithWinner(c) : reloadView(c))
     return 'stood back'
   }
   const answer = await acquireLock(c)
@@ -72,7 +79,7 @@ export async function runForLock(
 /** Reads the view again. If the lock is still free, this waits a moment for the winner, and then reads once more. */
 async function reloadWithWinner(c: StoreReader & Pick<Cycle, 'view' | 'signal' | 'peers'>): Promise<void> {
   let isOver = false
-  await deadlineEvent(c, withDistance(WINNER_MS, 'dcs', c.peers), c.signal, ['leader'], async () => {
+  await deadlineEvent(c, withDistance(WAIT_FOR_WINNER_MS, 'dcs', c.peers), c.signal, ['leader'], async () => {
     isOver = !(await reloadView(c)) || isLocked(c.view)
     return isOver
   })
@@ -83,7 +90,7 @@ async function reloadWithWinner(c: StoreReader & Pick<Cycle, 'view' | 'signal' |
  * Whether to put off the election (`primary_race_backoff`), because a primary that still sends WAL may only have lost the DCS. It takes one
  * `loop_wait` to see whether WAL arrives.
  */
-async function mayPrimaryReturn(
+async function isInRaceBackoff(
   c: Pick<Cycle, 'view' | 'settings' | 'memory' | 'clock' | 'signal' | 'postgres' | 'sql' | 'log' | 'alarm'>,
 ): Promise<boolean> {
   const { settings, memory, clock } = c

@@ -2,6 +2,9 @@
  * A server that makes no progress (signals.ts) may only be overloaded, and a failover would pass that load on to its successor. So these pure rules
  * look for a second, independent sign: a test write that hangs, a stopped postmaster, or other members that cannot connect either. They say when such
  * a probe is needed, and name the cause of each stall. A stall with a second sign is `confirmed`.
+ *
+ * A `Sample` is what one cycle has measured, and `Signals` say since when each kind of work has stood still. In the state of a probe, `openSince` is
+ * when its current series of failed or unanswered attempts began, and `settledAt` is when an attempt last passed or could not run.
  */
 import type { StallCause } from '../../cluster/reports/progress.ts'
 import { type ClusterSettings, syncMode } from '../../cluster/settings/settings.ts'
@@ -17,7 +20,7 @@ export interface StallSign {
   readonly detail: string
   /** A fault of this host's disk explains the crash loop, so the loop would not follow a failover to another host. */
   readonly isLocal?: boolean
-  /** Only late answers show this stall, and a host that starves its agent makes them late too. */
+  /** The only evidence is that answers come late. That may be the agent's own delay, if it is starved: its host does not let it run. */
   readonly isOnlyLate?: boolean
   /** For how long the agent could not run since `since`. It is measured only for a stall that `isOnlyLate`. */
   readonly starvedMs?: number
@@ -31,10 +34,13 @@ const PROBE_LATE_MS = 1500
 const REPLY_LATE_MS = 12_000
 /** The pause between test writes during a standstill that the disk does not explain. */
 const DISK_PAUSE_MS = { primary: 5000, standby: 30_000 }
-/** Connections count as slow for this long after the last evidence. It is below every stall timeout that applies, which counts from that evidence. */
-const EXCUSED_MS = 14_000
+/**
+ * For this long after the last evidence of overload (an `excuse`), unanswered connections count as slow and not as a hang. It is shorter than every
+ * stall timeout that applies, and those count from the same evidence.
+ */
+const OVERLOAD_EVIDENCE_MS = 14_000
 /** The kinds of evidence that a server which is late with new connections is only overloaded, in words for `status`. */
-const EXCUSES = {
+const OVERLOAD_TEXTS = {
   commits: 'open sessions still commit',
   'late answer': 'PostgreSQL answers it in the end',
   shared: 'the members that could take over are slow too',
@@ -45,8 +51,8 @@ export function isOverdue({ openSince }: ProbeState, now: Instant): boolean {
 }
 
 /**
- * Time in which the agent was starved does not count toward a stall that only late answers show. As with a test write, the answer has to be
- * overdue in the rest of the time.
+ * Subtracts the time in which the agent could not run from each stall whose only evidence is late answers. Such a stall is dropped unless the answer
+ * is overdue in the remaining time too.
  */
 export function discountStarvation(
   findings: readonly StallSign[],
@@ -80,53 +86,69 @@ export function needsPeers({ replies }: Signals, sample: Sample): boolean {
   if (isOverdue(connection, at)) return process === 'sleeping'
   if (replies === null || seenIn(sample) === null || isOverdue(disk, at)) return false
   if (replies.peers === 'fail') return true
+  // `isOwed`: no standby has all WAL, so a healthy one would reply at once. `peers` is `null` until the other members have been asked.
   return lastedMs(replies, at) >= (replies.isOwed && replies.peers === null ? STALL_MS : REPLY_LATE_MS)
 }
 
-/** @param peersFail every member that answered has just failed to connect; `null`: none answered */
+/**
+ * Adds the result of the other members' attempts to connect to this primary.
+ * @param peersFail every member that answered has just failed to connect; `null`: none answered
+ */
 export function withPeers(signals: Signals, peersFail: boolean | null, at: Instant): Signals {
   const { replies } = signals
   if (replies === null || (peersFail === null && replies.peers === 'fail')) return signals
   return { ...signals, replies: peersFail ? { ...replies, peers: 'fail' } : { ...replies, peers: 'reach', since: at } }
 }
 
-/** The sessions of a frozen postmaster may go on committing, but it will take no new one. */
+/**
+ * Whether the postmaster is stopped (state T), blocked in the kernel (state D), or waits elsewhere than in its poll for connections (`isHeld`). Its
+ * sessions may go on committing, but it accepts no new one.
+ */
 function isFrozen({ process, isHeld }: Sample): boolean {
   return process === 'stopped' || process === 'blocked' || isHeld === true
 }
 
-/** Whether this primary should try to connect to its successors, because it has shown no progress of its own lately. */
+/**
+ * Whether this primary should test connections to its possible successors. If they are slow too, the cause is overload, and a failover would not
+ * help. The test is needed only if there is no recent evidence of overload.
+ */
 export function needsSuccessors({ connectionWait }: Signals, sample: Sample): boolean {
   if (connectionWait === null || !isOverdue(sample.connection, sample.at) || isFrozen(sample)) return false
   return connectionWait.excuse === null || lastedMs(connectionWait.excuse, sample.at) >= LONG_STALL_MS
 }
 
+/** Records that the possible successors are slow too, as evidence of overload. */
 export function withSlowSuccessors(signals: Signals, since: Instant): Signals {
   const { connectionWait } = signals
   return { ...signals, connectionWait: connectionWait && { ...connectionWait, excuse: { kind: 'shared', since } } }
 }
 
-/** What is wrong with the server, by the first signs of a stall and the checks that confirm them. */
+/** Lists the server's stalls, from the signals and from the probes that confirm them. */
 export function findStalls(signals: Signals, sample: Sample, peersFail: boolean): readonly StallSign[] {
   const { at, answer } = sample
-  const lasting = (cause: StallCause, signal: Standstill | null, leastMs: number, detail: string): StallSign | null =>
+  const stallIfLasting = (
+    cause: StallCause,
+    signal: Standstill | null,
+    leastMs: number,
+    detail: string,
+  ): StallSign | null =>
     signal && lastedMs(signal, at) >= leastMs ? { cause, since: signal.since, confirmed: true, detail } : null
   const disk = diskStall(signals, sample)
-  const silent = noResponse(signals, sample, peersFail)
+  const unresponsive = noResponseStall(signals, sample, peersFail)
   const wait = seenIn(sample)?.activity?.startupWait
   const replay = `received WAL is not replayed${wait ? ` (the startup process waits for ${wait})` : ''}`
   const full = answer?.kind === 'unreachable' ? answer.reason : 'too many clients for max_connections'
   return [
     disk,
     // A hung disk explains a silent server.
-    (disk && !silent?.confirmed ? null : silent) ?? unreachable(signals, sample, peersFail),
+    (disk && !unresponsive?.confirmed ? null : unresponsive) ?? unreachableStall(signals, sample, peersFail),
     loginStall(sample),
     disk ? null : walStall(signals, sample),
-    lasting('commits_wait', signals.syncStandby, STALL_MS, 'the confirmed WAL position does not advance'),
-    disk ? null : lasting('replay_stuck', signals.replay, LONG_STALL_MS, replay),
-    lasting('logins_wait', signals.loginLock, STALL_MS, sample.loginLock ?? ''),
-    lasting('connections_full', signals.slotsFull, answer?.kind === 'unreachable' ? 0 : PROBE_LATE_MS, full),
-    unavailable('disk', sample.disk) ?? (answer && unavailable('connection', sample.connection)),
+    stallIfLasting('commits_wait', signals.syncStandby, STALL_MS, 'the confirmed WAL position does not advance'),
+    disk ? null : stallIfLasting('replay_stuck', signals.replay, LONG_STALL_MS, replay),
+    stallIfLasting('logins_wait', signals.loginLock, STALL_MS, sample.loginLock ?? ''),
+    stallIfLasting('connections_full', signals.slotsFull, answer?.kind === 'unreachable' ? 0 : PROBE_LATE_MS, full),
+    unavailableProbe('disk', sample.disk) ?? (answer && unavailableProbe('connection', sample.connection)),
   ].filter((finding) => finding !== null)
 }
 
@@ -150,6 +172,7 @@ function loginStall({ login }: Sample): StallSign | null {
   return { cause: 'login_fails', since: login.since, confirmed: true, detail: `a new session ends with ${login.error}` }
 }
 
+/** Commits wait for a WAL flush, but the test write does not show a disk fault. So this stall is never confirmed. */
 function walStall({ flush }: Signals, { at, disk }: Sample): StallSign | null {
   if (flush === null || lastedMs(flush, at) < STALL_MS || disk.settledAt < flush.since) return null
   const detail = `commits wait for a WAL flush; a test write to the disk ${disk.last?.kind === 'passed' ? 'succeeds' : 'cannot run'}`
@@ -160,17 +183,17 @@ function walStall({ flush }: Signals, { at, disk }: Sample): StallSign | null {
  * An unanswered connection is confirmed as a stall by a postmaster in state T or D, or by other members that get no answer either. Unanswered
  * queries alone are never confirmed.
  */
-function noResponse({ silence, connectionWait }: Signals, sample: Sample, peersFail: boolean): StallSign | null {
+function noResponseStall({ silence, connectionWait }: Signals, sample: Sample, peersFail: boolean): StallSign | null {
   const { at, connection, process, lateAnswerAt = LONG_AGO } = sample
   const cause = 'not_responding'
   const isOnlyLate = !isFrozen(sample)
   if (connection.openSince !== null && elapsedMs(connection.openSince, at) >= STALL_MS) {
     const excuse = isFrozen(sample) ? null : connectionWait?.excuse
-    if (excuse && lastedMs(excuse, at) < EXCUSED_MS) {
-      const detail = `a new connection waits for more than ${STALL_MS / 1000} s; ${EXCUSES[excuse.kind]}`
+    if (excuse && lastedMs(excuse, at) < OVERLOAD_EVIDENCE_MS) {
+      const detail = `a new connection waits for more than ${STALL_MS / 1000} s; ${OVERLOAD_TEXTS[excuse.kind]}`
       return { cause: 'connections_slow', since: connection.openSince, confirmed: true, detail }
     }
-    const witness = {
+    const secondSign = {
       stopped: 'its process is stopped (state T)',
       blocked: 'its process is blocked in the kernel (state D)',
       sleeping: peersFail ? 'the other members get no answer either' : null,
@@ -178,9 +201,9 @@ function noResponse({ silence, connectionWait }: Signals, sample: Sample, peersF
       // flood would hit the next primary.
       running: null,
     }[process]
-    const detail = `the postmaster does not answer new connections${witness ? `, and ${witness}` : ''}`
+    const detail = `the postmaster does not answer new connections${secondSign ? `, and ${secondSign}` : ''}`
     const since = Math.max(connection.openSince, lateAnswerAt, excuse?.since ?? LONG_AGO) as Instant
-    return { cause, since, confirmed: witness !== null, detail, isOnlyLate }
+    return { cause, since, confirmed: secondSign !== null, detail, isOnlyLate }
   }
   if (silence === null || lastedMs(silence, at) < LONG_STALL_MS) return null
   return {
@@ -192,8 +215,11 @@ function noResponse({ silence, connectionWait }: Signals, sample: Sample, peersF
   }
 }
 
-/** The stall is confirmed only while no client commits, because a failover would lose the commits that cannot reach a standby. */
-function unreachable({ replies }: Signals, sample: Sample, peersFail: boolean): StallSign | null {
+/**
+ * The primary answers its own agent, but the other hosts cannot reach it. The stall is confirmed only while no client commits, because a failover
+ * would lose the commits that cannot reach a standby.
+ */
+function unreachableStall({ replies }: Signals, sample: Sample, peersFail: boolean): StallSign | null {
   if (replies?.peers !== 'fail' || seenIn(sample) === null || lastedMs(replies, sample.at) < STALL_MS) return null
   // A server that is late for its own agent is late for the other members too, whatever the network does.
   if (isOverdue(sample.connection, sample.at)) return null
@@ -204,7 +230,7 @@ function unreachable({ replies }: Signals, sample: Sample, peersFail: boolean): 
 }
 
 /** A probe can lack `dd`, a permission, disk space or the server's socket. That is only reported, because it says nothing about PostgreSQL. */
-function unavailable(probe: string, { last, settledAt }: ProbeState): StallSign | null {
+function unavailableProbe(probe: string, { last, settledAt }: ProbeState): StallSign | null {
   if (last?.kind !== 'unavailable') return null
   return {
     cause: 'probe_unavailable',

@@ -1,9 +1,10 @@
 /**
- * Implements a `primary_stall_timeout` below 20 s, which applies only to a disk that hangs.
+ * A `primary_stall_timeout` below 20 s lets a primary whose disk hangs fail over within seconds, and applies to no other stall. Cycles are too far
+ * apart for that, so `watchDisk` looks for a hung disk between them.
  *
- * Invariant: it only moves the deadline of `disk_stalled`, and only while commits wait for a voter of the `sync` key. The checks that confirm
- * the stall, the choice of the successor and the fencing are those of every stall. So a failover that comes too early loses no acknowledged
- * commit.
+ * Invariant: the short timeout only moves the deadline of the stall `disk_stalled`, and only while commits wait for a synchronous standby that the
+ * `sync` key lists. The checks that confirm the stall, the choice of the successor and the fencing are those of every stall. So a failover that comes
+ * too early loses no acknowledged commit.
  */
 import { isSyncLeader } from '../../cluster/keys/sync-state.ts'
 import type { Observation } from '../../ports/postgres-sql.ts'
@@ -36,21 +37,22 @@ export async function watchDisk(
 ): Promise<void> {
   const { clock, sql, probes } = ha
   const pause = (ms: number): Promise<boolean> => clock.sleep(ms, signal).then(() => !signal.aborted)
-  let open: Promise<Observation | null> | null = null
+  let pendingQuery: Promise<Observation | null> | null = null
   // The query may wait for the disk too. A second one would queue behind it, and delay the health checks on that connection.
-  const look = (): Promise<Observation | null> => {
-    open ??= sql.look(signal).then((answer) => {
-      open = null
+  const observe = (): Promise<Observation | null> => {
+    pendingQuery ??= sql.look(signal).then((answer) => {
+      pendingQuery = null
       return seenIn({ answer })
     })
-    return Promise.race([open, pause(SUSPECT_MS).then(() => null)])
+    return Promise.race([pendingQuery, pause(SUSPECT_MS).then(() => null)])
   }
+  // WAL stands still if the query gets no answer, or if two queries show work that waits for the disk at the same WAL position.
   const standstill = async (): Promise<Standstill | null> => {
-    const first = await look()
+    const first = await observe()
     const since = clock.now()
     if (first === null) return { mark: '', since }
     if (!needsDisk(first) || !(await pause(SUSPECT_MS))) return null
-    const second = await look()
+    const second = await observe()
     const standsStill = second === null || (needsDisk(second) && second.primaryLsn === first.primaryLsn)
     return standsStill ? { mark: String(first.primaryLsn), since } : null
   }

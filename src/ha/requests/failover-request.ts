@@ -1,7 +1,7 @@
 /**
- * An operator's request is a key in the DCS, and may be outdated or impossible by the time the leader reads it. So the leader checks it before it
- * stops its server, and removes a request that it refuses. A switchover loses no commit: if no successor has all WAL after the stop, the old
- * primary starts again. A manual failover releases the lock even if the server has to be killed.
+ * The leader's part in a switchover or a manual failover. The DBA's request is the DCS key `failover`, and may be outdated or impossible by the time
+ * the leader reads it. So the leader checks it before it stops its server, and removes a request that it refuses. A switchover loses no commit: if no
+ * successor has all WAL after the stop, the old primary starts again. A manual failover releases the lock even if the server has to be killed.
  */
 import { isStarting } from '../../cluster/instance.ts'
 import { actionName, type FailoverRequest, pending } from '../../cluster/keys/failover-request.ts'
@@ -35,16 +35,17 @@ export async function handleRequestAsLeader(c: Cycle): Promise<CycleResult | nul
   if (!request || (settings.paused && !(await isPrimary(c)))) return null
   const order = handoverOrder(request, name, settings.paused)
   const verdict = scheduleOrder(c, order)
+  // The request is scheduled for later (`wait`), or it is a scheduled one and the cluster is paused (`hold`).
   if (verdict.kind === 'wait' || verdict.kind === 'hold') return null
-  if (verdict.kind !== 'run') return dismiss(c, verdict.kind === 'drop' ? verdict.because : null)
+  if (verdict.kind !== 'run') return dismissRequest(c, verdict.kind === 'drop' ? verdict.because : null)
   // The other members are asked only for a request that would otherwise run.
   const obstacle = await handoverObstacle(c)
   if (obstacle !== null) {
     c.log.info(`${actionName(request)}: ${obstacle}`)
     const refusal = `${actionName(request)}: no healthy members found, ${order.what} is not possible`
-    return dismiss(c, refusal, `${refusal}: ${obstacle}`)
+    return dismissRequest(c, refusal, `${refusal}: ${obstacle}`)
   }
-  return accept(c, request, await observation(c))
+  return beginDemotion(c, request, await observation(c))
 }
 
 /** The pending request, if it is an immediate manual failover away from this member. Unlike a switchover, it names no leader. */
@@ -76,11 +77,14 @@ export async function interruptForFailover(c: Cycle, action: LongAction): Promis
   if ((await handoverObstacle(c)) !== null) return null
   c.log.warning(`Cancelling "${action.text}" for a manual failover`)
   await endLongAction(c)
-  return accept(c, request, null)
+  return beginDemotion(c, request, null)
 }
 
-/** @param seen `null`: PostgreSQL does not answer */
-function accept(c: Cycle, request: FailoverRequest, seen: Observation | null): CycleResult {
+/**
+ * Accepts the request, and begins the stop of the primary as a long action. When that ends, the routers let their waiting clients go on.
+ * @param seen the last observation of the local server; `null` if it does not answer
+ */
+function beginDemotion(c: Cycle, request: FailoverRequest, seen: Observation | null): CycleResult {
   const action = actionName(request)
   c.log.debug(`${action} accepted`)
   did(c, 'accept request', { action, candidate: request.candidate })
@@ -108,7 +112,10 @@ function failoverTerms(c: Pick<Cycle, 'settings' | 'postgres'>, seen: Observatio
   return { limits }
 }
 
-/** Loses no commit: either a successor has all WAL, or this member stays the primary. */
+/**
+ * Runs a switchover, which loses no commit: either a successor has all WAL, or this member stays the primary. Before the stop it checks that the
+ * successor could commit, has the logical slots and has caught up, and that clients can be paused if that is required.
+ */
 async function switchOver(c: Cycle, request: FailoverRequest, seen: Observation | null): Promise<boolean> {
   const { signal } = c
   const { gentle } = request
@@ -117,7 +124,8 @@ async function switchOver(c: Cycle, request: FailoverRequest, seen: Observation 
     await stayLeader(c, 'its promotion has not finished; try again, or use a manual failover')
     return true
   }
-  // The member that received an immediate request has just tried the logins.
+  // In strict mode, the successor can commit only if a standby can log in to it. For an immediate request, the member that received it has just
+  // tested those logins, so only a scheduled one is checked here.
   const successors = request.scheduledAt === null ? null : await checkSuccessors(c, request)
   if (successors?.kind === 'name') return nameCandidate(c, request, successors)
   if (successors?.kind === 'refused') {
@@ -128,9 +136,10 @@ async function switchOver(c: Cycle, request: FailoverRequest, seen: Observation 
   if (slots.kind === 'refused') await stayLeader(c, slots.because)
   if (slots.kind !== 'ready') return true
   const flushed = seen && !seen.inRecovery ? seen.primaryLsn : null
-  const lacking = flushed === null ? null : await objectionBeforeStop(c, flushed)
-  if (lacking === null && seen && !seen.inRecovery) await awaitReplay(c, seen)
-  const objection = lacking ?? (await objectionToStop(c, { because: 'switchover', isGentle: gentle === true }, signal))
+  const lagObjection = flushed === null ? null : await objectionBeforeStop(c, flushed)
+  if (lagObjection === null && seen && !seen.inRecovery) await awaitReplay(c, seen)
+  const objection =
+    lagObjection ?? (await objectionToStop(c, { because: 'switchover', isGentle: gentle === true }, signal))
   if (objection !== null) {
     await stayLeader(c, objection)
     return true
@@ -145,7 +154,7 @@ async function switchOver(c: Cycle, request: FailoverRequest, seen: Observation 
  * @returns whether it was written. After a failure the loop backs off, so that the refused logins are not repeated at once
  */
 async function nameCandidate(
-  c: Refuser,
+  c: DismissScope,
   request: FailoverRequest,
   { candidate, because }: { readonly candidate: string; readonly because: string },
 ): Promise<boolean> {
@@ -158,17 +167,17 @@ async function nameCandidate(
   return isWritten
 }
 
-type Refuser = Pick<Cycle, 'name' | 'mutex' | 'view' | 'memory' | 'clock' | 'signal' | 'dcs' | 'journal' | 'log'>
+type DismissScope = Pick<Cycle, 'name' | 'mutex' | 'view' | 'memory' | 'clock' | 'signal' | 'dcs' | 'journal' | 'log'>
 
-async function stayLeader(c: Refuser, because: string): Promise<void> {
+async function stayLeader(c: DismissScope, because: string): Promise<void> {
   await c.mutex.runUnlessAborted(async () => {
-    await dismiss(c, `switchover: I stay the leader: ${because}`, `${c.name} stays the leader: ${because}`)
+    await dismissRequest(c, `switchover: I stay the leader: ${because}`, `${c.name} stays the leader: ${because}`)
   }, c.signal)
 }
 
 /** Starts the stopped primary again on its timeline. A server that was not promoted yet is left to the next cycle. */
 async function resume(
-  c: Refuser & Pick<Cycle, 'settings' | 'postgres' | 'dataDirectory' | 'fence' | 'lifecycle'>,
+  c: DismissScope & Pick<Cycle, 'settings' | 'postgres' | 'dataDirectory' | 'fence' | 'lifecycle'>,
   because: string,
 ): Promise<void> {
   await stayLeader(c, `${because}. PostgreSQL was stopped, and a failover may follow if it does not start again`)
@@ -180,7 +189,8 @@ async function resume(
   await c.lifecycle.startAsPrimary({ timeoutMs, ...permission }, c.signal)
 }
 
-async function dismiss(
+/** Removes the request from the DCS. `why` goes to the log and the journal, and `refusal` to the member that waits for the outcome. */
+async function dismissRequest(
   c: Pick<Cycle, 'view' | 'memory' | 'clock' | 'signal' | 'dcs' | 'journal' | 'log'>,
   why: string | null,
   refusal?: string,

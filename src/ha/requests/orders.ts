@@ -1,7 +1,7 @@
 /**
- * A restart, a switchover and a manual failover are all orders, and one function judges them. An order runs only within a short window from
- * its scheduled time, because the operator has announced the outage for that time. It gets one chance: if a condition is unmet then, the
- * order is dropped, so that it cannot interrupt clients later.
+ * An order is a DBA's request for a restart, a switchover or a manual failover, and one function decides when any of them runs. An order runs only
+ * within a short window from its scheduled time, because the DBA has announced the outage for that time. It gets one chance: if a condition is unmet
+ * then, the order is dropped, so that it cannot interrupt clients later.
  */
 import { actionName, bareAction, type FailoverRequest, titleCase } from '../../cluster/keys/failover-request.ts'
 import type { ClusterSettings } from '../../cluster/settings/settings.ts'
@@ -29,7 +29,7 @@ export type OrderVerdict =
  * How long after its scheduled time an order may still run, in units of `loop_wait`. It is more than one, so that a cycle falls into every
  * window.
  */
-const WINDOW = 1.5
+const WINDOW_LOOP_WAITS = 1.5
 
 export function judgeOrder(
   { what, at, unmet, isFulfilled }: Order,
@@ -39,7 +39,7 @@ export function judgeOrder(
   if (at !== null && settings.paused) return { kind: 'hold' }
   if (isFulfilled) return { kind: 'drop', because: `another ${what} has taken place meanwhile` }
   const opens = at === null ? wallMs : plannedTime(at)
-  if (opens === null || wallMs > opens + WINDOW * settings.loopWaitMs)
+  if (opens === null || wallMs > opens + WINDOW_LOOP_WAITS * settings.loopWaitMs)
     return {
       kind: 'expire',
       because: `The ${what} scheduled for ${at} is dropped: that time has passed, or is not valid`,

@@ -1,6 +1,6 @@
 /**
- * Restarts PostgreSQL in its present role. A standby first waits for the primary to stop counting on it as a synchronous standby. A primary keeps the
- * lock, and routers hold its clients meanwhile.
+ * Restarts PostgreSQL in its present role. A standby first waits (`awaitRelease`) for the primary to stop counting on it as a synchronous standby. A
+ * primary keeps the lock, and routers hold its clients meanwhile.
  */
 import { longAction } from '../../cluster/reports/long-action.ts'
 import type { StartOutcome } from '../../ports/postgres.ts'
@@ -14,7 +14,7 @@ import type { RestartConditions } from '../state/scheduled-restart.ts'
 import { did, type Ha } from '../world.ts'
 import { unmetConditions } from './orders.ts'
 
-/** @returns all that speaks against a restart, and the REST API's `answer` for that; `null`: nothing does */
+/** @returns the reasons to refuse a restart (`unmet`), and the REST API's `answer` for that refusal; `answer` is `null` if there is no reason */
 export function restartObjections(
   { postgres: { role }, sql, configuration, memory, routers }: RestartScope,
   conditions: RestartConditions,
@@ -29,7 +29,7 @@ export function restartObjections(
 /** What a restart needs. */
 export type RestartScope = AbsenceScope & Pick<Ha, 'coordinator' | 'dataDirectory' | 'fence'>
 
-/** Begins a restart beside the loop; the loop keeps the lock meanwhile. Call it under the mutex. */
+/** Begins a restart as the long action, so that the cycles go on renewing the leader lock. The caller must hold the cycle's mutex. */
 export function beginRestart(ha: RestartScope, timeoutMs: number | null): Begun<StartOutcome | undefined> {
   const { memory, lifecycle, log } = ha
   const limitMs = timeoutMs ?? memory.settings.primaryStartTimeoutMs

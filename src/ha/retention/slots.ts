@@ -12,7 +12,10 @@ import { type CycleResult, result } from '../messages.ts'
 import type { Cycle, Ha } from '../world.ts'
 import { keepsEverySlot } from './doubtful-read.ts'
 
-/** @returns the logical slots that this server lacks */
+/**
+ * Creates, advances and drops this server's slots. None is dropped while the DCS has no leader, or its keys are not trusted.
+ * @returns the logical slots that this server lacks
+ */
 export function syncSlots(
   c: Pick<Cycle, 'view' | 'settings' | 'memory' | 'signal' | 'slots'>,
 ): Promise<readonly string[]> {
@@ -25,8 +28,8 @@ export async function copyMissingSlots(
   missing: readonly string[],
 ): Promise<CycleResult | null> {
   const { actions, settings, slots } = c
-  // Copying a slot restarts the server. A member that may lack WAL first has to stream: the leader may rely on it as its only synchronous
-  // standby, and once the leader is lost, that standby can no longer prove that it has caught up.
+  // Copying a slot restarts the server. A member that may lack WAL (`wal.doubt`) first has to stream: the leader may rely on it as its only
+  // synchronous standby, and once the leader is lost, that standby can no longer prove that it has caught up.
   if (settings.paused || actions.running || c.memory.wal.doubt !== null) return null
   const leader = leaderMember(c.view)
   if (missing.length === 0 || !leader || isFailsafeActive(c) || (await isPrimary(c))) return null
@@ -42,10 +45,10 @@ export async function syncSlotsWithoutStore(
   c: Pick<Cycle, 'settings' | 'memory' | 'clock' | 'signal' | 'actions' | 'postgres' | 'slots'>,
 ): Promise<void> {
   const { actions, memory, settings, postgres } = c
-  const known = memory.store.lockedView
-  if (!settings.failsafeMode || !known) return
+  const lastViewWithLeader = memory.store.lockedView
+  if (!settings.failsafeMode || !lastViewWithLeader) return
   if (actions.running !== null || isStarting(postgres.state) || !postgres.isAlive()) return
-  await syncSlots({ ...c, view: withFailsafePositions(c, known) })
+  await syncSlots({ ...c, view: withFailsafePositions(c, lastViewWithLeader) })
 }
 
 /** The cluster as it was last read, updated with the leader and the positions from failsafe requests and their answers. */

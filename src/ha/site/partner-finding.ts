@@ -1,7 +1,11 @@
 /**
- * A site that returns from an outage must not open if its standby cluster (the partner) was promoted meanwhile. The proof is in the partner's
- * timeline history, but a server may also be a standby, refuse the login or hang. These pure rules turn the answer of one server into a `Finding`,
- * whose kinds state/partner.ts describes.
+ * A site that returns from an outage must not start its primary if its standby cluster (the partner) was promoted meanwhile. The proof is in the
+ * partner's timeline history, but a server may also be a standby, refuse the login or hang. These pure rules turn the answer of one server into a
+ * `Finding` of one of these kinds:
+ * - `promoted`: it is a primary, and has provably taken over from this site.
+ * - `suspect`: it runs, and may belong to a site that has taken over.
+ * - `primary`, `standby`, or `any role` if its role is unknown: it shows no takeover.
+ * - `failing` (an error), `slow` (only a TCP connection) or `absent`: it has given no usable answer.
  */
 import { clusterTimeline, isPassedOver } from '../../cluster/keys/history.ts'
 import { movedOn } from '../../cluster/partner-moved-on.ts'
@@ -21,6 +25,7 @@ export interface OwnSite extends OwnHistory {
 
 export interface Answer {
   readonly acceptsConnections: boolean
+  /** The result of an SQL login, which asks the same as before a rewind: the server's role and, of a primary, its timeline history. */
   readonly source: RewindSource
   /**
    * The server's timeline history, read as the replication user. It is fetched from a standby, and from a server that has answered with an
@@ -36,7 +41,7 @@ const TLS_REFUSAL = /certificate|\balert (unknown ca|decrypt error)/i
  * Whether the server runs but has refused the login. A certificate error may concern a local file, so it counts only if the server accepts TCP
  * connections.
  */
-function isTurnedAway({ source, acceptsConnections }: Omit<Answer, 'history'>): boolean {
+function hasRefusedLogin({ source, acceptsConnections }: Omit<Answer, 'history'>): boolean {
   if (source.kind !== 'unreachable') return false
   return source.refused === true || (acceptsConnections && TLS_REFUSAL.test(source.reason))
 }
@@ -48,12 +53,16 @@ function isTurnedAway({ source, acceptsConnections }: Omit<Answer, 'history'>): 
 export function needsHistory(answer: Omit<Answer, 'history'>): boolean {
   const { source } = answer
   return source.kind === 'unreachable'
-    ? source.answered !== undefined || isTurnedAway(answer)
+    ? source.answered !== undefined || hasRefusedLogin(answer)
     : source.kind === 'in-recovery'
 }
 
+/**
+ * Classifies an answer. A sign of a takeover also gets `marks`, which identify the server's timeline switches, so that a takeover which was already
+ * known can be told from a new one.
+ */
 export function findingOf(answer: Answer, own: OwnSite): Omit<Finding, 'address'> {
-  const finding = kindOf(answer, own)
+  const finding = classify(answer, own)
   const isPrimary = answer.source.kind === 'primary'
   const reported = answer.source.kind === 'primary' ? answer.source : answer.history
   if (!reported || (finding.kind !== 'promoted' && finding.kind !== 'suspect')) return finding
@@ -63,10 +72,10 @@ export function findingOf(answer: Answer, own: OwnSite): Omit<Finding, 'address'
   return { ...finding, lineage: { marks, isPrimary } }
 }
 
-function kindOf(answer: Answer, own: OwnSite): Omit<Finding, 'address'> {
+function classify(answer: Answer, own: OwnSite): Omit<Finding, 'address'> {
   const { source, history } = answer
   if (source.kind === 'primary') {
-    const proof = proofIn(source, own)
+    const proof = takeoverProof(source, own)
     if (proof !== null) return { kind: 'promoted', text: proof }
     // The partner may have been promoted before it followed this site's major upgrade. The upgrade has erased the common timeline history, so
     // there can be no proof.
@@ -83,13 +92,13 @@ function kindOf(answer: Answer, own: OwnSite): Omit<Finding, 'address'> {
       : { kind: 'standby', text: 'is a standby', isHarmless: history !== null }
   }
   if (needsHistory(answer)) {
-    const isHarmless = history !== null && proofIn(history, own) === null && !hasLeftFirst(history, own)
+    const isHarmless = history !== null && takeoverProof(history, own) === null && !hasLeftFirst(history, own)
     const isPrimary = source.answered === 'as a primary'
     const what = isPrimary
       ? 'is a primary, but does not tell its timeline'
       : 'runs, but cannot be asked whether it is a primary'
-    const doubt = history !== null || isPrimary || isTurnedAway(answer) ? 'suspect' : 'failing'
-    return { kind: isHarmless ? 'any role' : doubt, text: `${what}: ${source.reason}`, isHarmless }
+    const kindIfUnproven = history !== null || isPrimary || hasRefusedLogin(answer) ? 'suspect' : 'failing'
+    return { kind: isHarmless ? 'any role' : kindIfUnproven, text: `${what}: ${source.reason}`, isHarmless }
   }
   return answer.acceptsConnections
     ? { kind: 'slow', text: 'accepts connections, but has not said whether it is a primary' }
@@ -97,8 +106,8 @@ function kindOf(answer: Answer, own: OwnSite): Omit<Finding, 'address'> {
 }
 
 /**
- * A promoted partner has only standbys during its own failover, so a standby is suspect if its timeline was not created by this site.
- * A timeline that this site has reserved or passed over shows nothing, because the standby may have followed a promotion that this site then lost.
+ * A promoted partner has only standbys during its own failover, so a standby is suspect if its timeline was not created by this site. A timeline
+ * number that this site has reserved or skipped shows nothing, because the standby may have followed a promotion that this site then lost.
  */
 function signOfPromotion(standby: ServerHistory, own: OwnSite): string | null {
   const isLater = standby.timeline > own.reserved
@@ -110,7 +119,8 @@ function signOfPromotion(standby: ServerHistory, own: OwnSite): string | null {
   return isForeign ? "is on a timeline that began before this site's" : null
 }
 
-function proofIn(server: Parameters<typeof takeoverBy>[0], own: OwnSite): string | null {
+/** Returns, in words, the proof that this server has taken over from this site, or `null` if there is none. */
+function takeoverProof(server: Parameters<typeof takeoverBy>[0], own: OwnSite): string | null {
   const fork = takeoverBy(server, own)
   return fork ? `was promoted from timeline ${fork.timeline}` : movedOn(server, own, own.checkpointMs)
 }

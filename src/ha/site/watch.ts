@@ -1,7 +1,8 @@
 /*
- * After an outage of the DCS, the members ask whether their standby cluster (the partner) was promoted, and keep the site closed if so. A promotion
- * from before the outage, as in a drill, must not cause that. So the primary asks the partner the same questions while it runs, and keeps a record of
- * the answers, which it offers to the members.
+ * After an outage of the DCS, the members ask whether their standby cluster (the partner) was promoted. If so, they keep their site closed: they
+ * start no PostgreSQL, because there would be two primaries. A promotion from before the outage, as in a drill, must not cause that. So the running
+ * primary asks the partner's servers too, in rounds, and records the `signs` of promotion that it has already seen. After an outage it offers that
+ * record to the members, which then ignore those signs.
  *
  * Invariant: the record is only in this agent's memory, and is offered only if the agent lost the DCS while its server was the primary. So a record
  * proves that the site was not lost. After a restart of that agent, or while its host is down, the members judge the partner without one.
@@ -26,12 +27,12 @@ const CONFIRMED_MS = 10_000
 
 type Scope = PartnerScope & Pick<Cycle, 'memory' | 'postgres'>
 
-function set(memory: Known, watch: PartnerWatch | null): void {
+function setWatch(memory: Known, watch: PartnerWatch | null): void {
   changePartner(memory, { watch })
 }
 
-function change(memory: Known, changes: Partial<PartnerWatch>): void {
-  if (memory.partner.watch) set(memory, { ...memory.partner.watch, ...changes })
+function changeWatch(memory: Known, changes: Partial<PartnerWatch>): void {
+  if (memory.partner.watch) setWatch(memory, { ...memory.partner.watch, ...changes })
 }
 
 export const siteTimeline = ({ history }: ClusterView): Timeline => timeline(Math.max(clusterTimeline(history), 1))
@@ -40,52 +41,53 @@ export const siteTimeline = ({ history }: ClusterView): Timeline => timeline(Mat
 export function watchPartner(c: Scope, servers: readonly ServerAddress[]): void {
   const { memory } = c
   const now = c.clock.now()
-  const known = memory.partner.watch ?? { signs: null, dueAt: LONG_AGO, round: null, closure: null, outageAt: null }
+  const watch = memory.partner.watch ?? { signs: null, dueAt: LONG_AGO, round: null, closure: null, outageAt: null }
   // The first cycle after an outage may still find a primary that is about to be deposed, so the record is offered a while longer.
-  const isOver = known.outageAt === null || elapsedMs(known.outageAt, now) > ordinaryFailoverMs(c.settings)
+  const isOutageOver = watch.outageAt === null || elapsedMs(watch.outageAt, now) > ordinaryFailoverMs(c.settings)
   // A new primary has reserved its timeline, but reads it in `history` only some cycles later.
-  const own = timeline(Math.max(siteTimeline(c.view), c.view.status.timeline ?? 0))
-  set(memory, { ...known, timeline: own, primaryAt: now, ...(isOver && { outageAt: null }) })
-  if (known.round === null && now >= known.dueAt) void askRound(c, servers, now)
+  const ownTimeline = timeline(Math.max(siteTimeline(c.view), c.view.status.timeline ?? 0))
+  setWatch(memory, { ...watch, timeline: ownTimeline, primaryAt: now, ...(isOutageOver && { outageAt: null }) })
+  if (watch.round === null && now >= watch.dueAt) void askRound(c, servers, now)
 }
 
+/** Asks the partner's servers once. `round` is the start time, which identifies this round. `closure` stores a reason to close the site. */
 async function askRound(c: Scope, servers: readonly ServerAddress[], round: Instant): Promise<void> {
   const { memory, postgres } = c
-  change(memory, { round, dueAt: later(round, QUIET_PAUSE_MS) })
+  changeWatch(memory, { round, dueAt: later(round, QUIET_PAUSE_MS) })
   const found = await askPartner(c, servers).catch((error: unknown) => {
     c.log.error('Unexpected exception while asking the partner site', error)
     return null
   })
   const watch = memory.partner.watch
   if (watch?.round !== round) return
-  change(memory, { round: null })
+  changeWatch(memory, { round: null })
   // A promotion that was first seen after this site had stopped taking writes stays out of the record, so that it closes the site.
   if (!found || c.signal.aborted || !postgres.isAlive() || postgres.role !== 'primary') return
   const reason = whyClosedBy(found)
-  const again = later(round, CONFIRMED_MS)
-  change(memory, {
+  const recheckAt = later(round, CONFIRMED_MS)
+  changeWatch(memory, {
     signs: signsAfter(watch.signs ?? NO_SIGNS, found),
     closure: reason === null ? null : { reason, since: watch.closure?.since ?? round },
-    ...(reason !== null && again < watch.dueAt && { dueAt: again }),
+    ...(reason !== null && recheckAt < watch.dueAt && { dueAt: recheckAt }),
   })
 }
 
 /** A server of the partner answers differently than before, so the primary asks again at once. */
 export function notePartnerChange({ memory, wake }: { readonly memory: Known } & Pick<Ha, 'wake'>): void {
   if (!memory.partner.watch) return
-  change(memory, { dueAt: LONG_AGO })
+  changeWatch(memory, { dueAt: LONG_AGO })
   wake()
 }
 
-/** Runs in each cycle without the DCS. */
+/** Runs in each cycle without the DCS. It records the outage only if that began while this member was the primary, or shortly after. */
 export function noteOutage({ memory, clock, settings }: Pick<Cycle, 'memory' | 'clock' | 'settings'>): void {
   const [watch, now] = [memory.partner.watch, clock.now()]
   if (watch && (watch.outageAt !== null || elapsedMs(watch.primaryAt, now) < ordinaryFailoverMs(settings)))
-    change(memory, { outageAt: now })
+    changeWatch(memory, { outageAt: now })
 }
 
 export function endWatch({ memory }: { readonly memory: Known }): void {
-  if (memory.partner.watch) set(memory, null)
+  if (memory.partner.watch) setWatch(memory, null)
 }
 
 /** @returns `null`: this agent has not lost the DCS while its server was the primary */

@@ -1,6 +1,10 @@
 /**
- * Gathers the facts of a cycle: first the server's condition, then the lock, then the server's role. The order protects the lease. The
- * condition says whether this member has any use for the lock, and only the role needs a query, which can hang.
+ * Gathers the facts from which a cycle chooses what to do (situation.ts lists their values), in three steps:
+ * 1. The server's condition, from its process and then from its data directory, such as `running`, `busy`, `stopped` or `unusable`.
+ * 2. The lock: this member renews it, runs for it, or only sees who has it.
+ * 3. The server's role.
+ *
+ * The order protects the lease. The condition says whether this member has any use for the lock, and only the role needs a query, which can hang.
  */
 import { isStarting, roleClass } from '../../cluster/instance.ts'
 import { pending } from '../../cluster/keys/failover-request.ts'
@@ -38,26 +42,28 @@ const RENEWALS = { done: 'renewed', refused: 'lost', unknown: 'unknown' } as con
 export async function survey(c: Cycle): Promise<Survey> {
   const { settings, postgres } = c
   await leaveToDba(c)
-  // A question to a suspended server would only run into its time limit, while the lease ends.
+  // Fast failover may have suspended the primary's server. A query would then only run into its time limit, while the lease ends.
   const isSuspended = (): boolean => holdsLock(c) && !!c.fastFailover?.awaitedBeforeResuming()
-  const found: Found = isSuspended() ? { server: 'suspended' } : ((await examineProcess(c)) ?? (await examineFiles(c)))
-  const lock = await settleLock(c, found.server)
+  const condition: ServerCondition = isSuspended()
+    ? { server: 'suspended' }
+    : ((await examineProcess(c)) ?? (await examineFiles(c)))
+  const lock = await renewOrRunForLock(c, condition.server)
   if (lock === 'unknown') return surveyOutage(c)
   const modes = { isPaused: settings.paused, isStandbyCluster: settings.standbyCluster !== null }
   // The renewal may have found that fast failover keeps the server suspended.
-  if (found.server === 'suspended' || (lock === 'renewed' && isSuspended()))
+  if (condition.server === 'suspended' || (lock === 'renewed' && isSuspended()))
     return { server: 'suspended', lock, role: 'primary', ...modes }
-  // To a new agent, a server that fast failover has suspended seems to be starting. The renewal of the lock has waited until the server
+  // To a new agent, a server that fast failover has suspended seems to be starting (`opening`). The renewal of the lock has waited until the server
   // resumed, so it is examined again.
-  if (found.server === 'opening' && lock === 'renewed' && settings.peerLeaseMs !== null) {
+  if (condition.server === 'opening' && lock === 'renewed' && settings.peerLeaseMs !== null) {
     await c.lifecycle.resolveStarting(c.signal)
     if (postgres.state === 'running') return survey(c)
   }
-  const role = await roleOf(c, { ...found, lock })
+  const role = await roleOf(c, { ...condition, lock })
   // Fast failover may kill a primary while that query waits. Its data need the recovery of a stopped server, not the restart of a standby.
-  if (found.server === 'running' && role === 'standby' && postgres.role === 'primary' && !postgres.isAlive())
+  if (condition.server === 'running' && role === 'standby' && postgres.role === 'primary' && !postgres.isAlive())
     return survey(c)
-  return { ...found, lock, role, ...modes }
+  return { ...condition, lock, role, ...modes }
 }
 
 /** Without the DCS it only matters whether the server may take writes. Gathering other facts would use up the rest of the lease. */
@@ -73,10 +79,13 @@ export async function surveyOutage(
   return { server: 'running', lock: 'unknown', role, isPaused: settings.paused, isStandbyCluster: false }
 }
 
-type Found = Pick<Survey, 'server' | 'action' | 'obstacle'> & SiteDetails
+type ServerCondition = Pick<Survey, 'server' | 'action' | 'obstacle'> & SiteDetails
 
-/** @returns `null`: nothing is at work on the data directory, so the agent may look into it */
-async function examineProcess(c: Cycle): Promise<Found | null> {
+/**
+ * Finds a condition that follows from the server's processes and the long action alone.
+ * @returns `null` if nothing is at work on the data directory, so that the agent may examine it
+ */
+async function examineProcess(c: Cycle): Promise<ServerCondition | null> {
   const { postgres, actions, memory } = c
   const isStuck = postgres.hasKilledProcesses === true
   if (!isStuck && actions.running) await endWaitToFollow(c)
@@ -95,19 +104,21 @@ async function examineProcess(c: Cycle): Promise<Found | null> {
   return server && (server === 'busy' && action ? { server, action } : { server })
 }
 
-async function examineFiles(c: Cycle): Promise<Found> {
+async function examineFiles(c: Cycle): Promise<ServerCondition> {
   const { postgres } = c
   if (isStarting(postgres.state)) c.log.info('Still starting up as a standby.')
-  const isEmptied = c.view.initialize === null
+  const lacksInitializeKey = c.view.initialize === null
   const standing = await examineDirectory(c)
+  // The outcome `fill` means that the directory has no data, and needs a bootstrap or a copy.
   const isEmpty = standing.obstacle?.outcome === 'fill'
+  // With `partner_site`, the server may have to stay down, because the other site may have been promoted.
   const site = isEmpty || !standing.obstacle ? await examineSite(c) : null
   if (site) return { ...site, isEmpty }
   const obstacle = await admitData(c, standing)
   if (obstacle) return { server: 'unusable', obstacle }
   if (await isLeftToRecover(c)) return { server: 'restoring' }
   // Without `initialize` the DCS has lost keys. A new agent has no earlier read to compare with, but its data show that the cluster had keys.
-  if (isEmptied && !beginsStandbyCluster(c)) doubtRead(c)
+  if (lacksInitializeKey && !beginsStandbyCluster(c)) doubtRead(c)
   await learnWalOnDisk(c)
   // The marker that this member may lack WAL is read here, before any election.
   await settleDoubt(c)
@@ -130,7 +141,7 @@ function beginsStandbyCluster(c: Pick<Cycle, 'settings' | 'dataDirectory'>): boo
  * Every cycle renews the lock or runs for it here, so no duty can forget to do that. No election happens elsewhere. The lock is taken
  * without one only at the end of a bootstrap, and in `lock/reset-records.ts`.
  */
-async function settleLock(c: Cycle, server: Facts['server']): Promise<Facts['lock']> {
+async function renewOrRunForLock(c: Cycle, server: Facts['server']): Promise<Facts['lock']> {
   const isRunning = server === 'running'
   if (isRunning && !isLocked(c.view)) {
     const standing = await runForLock(c)

@@ -29,6 +29,7 @@ export async function mayEndInTornRecord(c: SyncScope & Pick<Cycle, 'recovery'>)
   const segmentOf = (position: number): number =>
     Math.floor(position / (seen.archiver?.segmentBytes ?? LEAST_SEGMENT_BYTES))
   if (seen.receivedLsn > 0) return segmentOf(seen.receivedLsn) > segmentOf(seen.replayedLsn)
+  // The standby has not streamed since its start, so the WAL on disk is read. `pagesEnd` is where its pages end, and `lsn` its last whole record.
   const wal = await withBudget(c.clock, insideCycleMs(c, MEASURE_MS), c.signal, ({ signal }) =>
     c.recovery.measureWal(seen.replayedLsn, signal),
   )

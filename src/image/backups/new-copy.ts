@@ -12,14 +12,14 @@ import { writeFile } from '../../files/write.ts'
 import { markAsCopy } from '../../pg-tools/copy-mark.ts'
 
 /** The placeholders wait in this folder of the data directory until recovery has begun. */
-const STAGED = 'matriarch.passed'
+const STAGING_FOLDER = 'matriarch.passed'
 
 /**
  * This shell code is put in front of a clone's `restore_command`. At the first request for a segment, it moves the placeholder history files into
  * `pg_wal`. By then PostgreSQL has chosen its target timeline, so it sees them only when it looks for a free timeline ID at the promotion. If they
  * were there from the start, PostgreSQL would take the highest of them for the `latest` timeline.
  */
-export const PASS_TIMELINES = `case %f in *.history) ;; *) if [ -d ${STAGED} ]; then mv -n ${STAGED}/* pg_wal/; rm -r ${STAGED}; fi;; esac; `
+export const PASS_TIMELINES = `case %f in *.history) ;; *) if [ -d ${STAGING_FOLDER} ]; then mv -n ${STAGING_FOLDER}/* pg_wal/; rm -r ${STAGING_FOLDER}; fi;; esac; `
 
 /**
  * Marks restored data as a copy of another cluster. The timeline that the clone gets at its promotion will be unused both in its source's archive
@@ -36,12 +36,12 @@ export async function beginCopy(
   const ofSource = await timelinesOf(source, repository, signal)
   const read = await own?.list(signal)
   const ofOwn = own && read?.kind === 'read' ? await timelinesOf(own, read.repository, signal) : []
-  const above = Math.min(Math.max(first, ...ofSource, ...ofOwn), first + MOST_PASSED_OVER)
-  for (let id = first + 1; id <= above; id++) {
-    await mkdir(join(dataDir, STAGED), { recursive: true, mode: 0o700 })
-    await writeFile(join(dataDir, STAGED, `${timelineHex(timeline(id))}.history`), MARK, { mode: 0o600 })
+  const highestSkipped = Math.min(Math.max(first, ...ofSource, ...ofOwn), first + MOST_PASSED_OVER)
+  for (let id = first + 1; id <= highestSkipped; id++) {
+    await mkdir(join(dataDir, STAGING_FOLDER), { recursive: true, mode: 0o700 })
+    await writeFile(join(dataDir, STAGING_FOLDER, `${timelineHex(timeline(id))}.history`), MARK, { mode: 0o600 })
   }
-  await markAsCopy(dataDir, above)
+  await markAsCopy(dataDir, highestSkipped)
 }
 
 /**

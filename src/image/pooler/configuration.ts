@@ -1,3 +1,7 @@
+/*
+ * The configuration of a pooler pod, which runs PgBouncer and `matriarch router`. The router follows the cluster's primary, and points PgBouncer at
+ * it.
+ */
 import { isObject, parseJson } from '../../cluster/text/json.ts'
 import type { WrittenFile } from '../certificates.ts'
 import { type Environment, Variables } from '../variables.ts'
@@ -20,7 +24,7 @@ export type PoolerConfiguration =
 const PREPARES_SINCE = 21
 
 /** The query runs in the client's database, whose owner chooses the search path. So it qualifies every name and operator with pg_catalog. */
-const LOOKUP =
+const AUTH_QUERY =
   'SELECT usename, passwd FROM pg_catalog.pg_shadow WHERE usename OPERATOR(pg_catalog.=) $1::pg_catalog.text ' +
   'AND (valuntil IS NULL OR valuntil OPERATOR(pg_catalog.>) pg_catalog.now())'
 
@@ -37,7 +41,7 @@ export function poolerConfiguration(
   }
   const [user, certificate] = [text('POOLER_USER'), text('SSL_CERTIFICATE_FILE')]
   const connections = variables.integer('POOLER_MAX_DB_CONNECTIONS', [1, 1_000_000]) ?? 30
-  const authority = variables.word('POOLER_SERVER_CA_FILE')
+  const serverCaFile = variables.word('POOLER_SERVER_CA_FILE')
   const settings = {
     listen_addr: '*',
     listen_port: PORT,
@@ -46,13 +50,13 @@ export function poolerConfiguration(
     auth_type: 'scram-sha-256',
     auth_file: FILES.users,
     auth_user: user,
-    auth_query: LOOKUP,
+    auth_query: AUTH_QUERY,
     stats_users: user,
     client_tls_sslmode: 'require',
     client_tls_cert_file: certificate,
     client_tls_key_file: text('SSL_PRIVATE_KEY_FILE'),
-    server_tls_sslmode: authority === null ? 'require' : 'verify-ca',
-    ...(authority === null ? {} : { server_tls_ca_file: authority }),
+    server_tls_sslmode: serverCaFile === null ? 'require' : 'verify-ca',
+    ...(serverCaFile === null ? {} : { server_tls_ca_file: serverCaFile }),
     pool_mode: text('POOLER_MODE'),
     max_client_conn: 10_000,
     max_db_connections: connections,
@@ -68,10 +72,10 @@ export function poolerConfiguration(
     tcp_keepalive: 1,
     ...parametersOf(variables),
   }
-  const restAuthority = variables.word('POOLER_MEMBERS_CA_FILE')
+  const restCaFile = variables.word('POOLER_MEMBERS_CA_FILE')
   const route = {
     discover: text('POOLER_MEMBERS'),
-    ...(restAuthority === null ? {} : { tls: { ca: restAuthority } }),
+    ...(restCaFile === null ? {} : { tls: { ca: restCaFile } }),
     credentials: {
       username: 'router',
       // Any text is accepted here, as on the members. A password that members accept and poolers refuse would keep every pooler from starting, and
@@ -93,7 +97,7 @@ export function poolerConfiguration(
     { path: FILES.router, text: JSON.stringify({ name: hostName, clusters: { [text('SCOPE')]: route } }) },
   ]
   const { problems } = variables
-  const tlsFiles = authority === null ? [certificate] : [certificate, authority]
+  const tlsFiles = serverCaFile === null ? [certificate] : [certificate, serverCaFile]
   return problems.length > 0 ? { kind: 'refused', problems } : { kind: 'files', files, tlsFiles }
 }
 

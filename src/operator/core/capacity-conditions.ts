@@ -1,4 +1,7 @@
-/** These conditions say whether the members have the room and the resources that they need. They change neither `Ready` nor `ProblemFree`. */
+/**
+ * Two conditions in the status of a cluster's Kubernetes object: whether its volumes have grown to the requested size, and whether its pods request
+ * CPU and memory. They change neither `Ready` nor `ProblemFree`.
+ */
 import type { JsonObject } from '../../cluster/text/json.ts'
 import { listAt, textAt } from './fields.ts'
 import type { Condition } from './health.ts'
@@ -8,12 +11,13 @@ const EXPANDED = 'VolumesExpanded'
 const REQUESTED = 'ResourcesRequested'
 const OVERDUE = 'ExpansionOverdue'
 const BEST_EFFORT = 'BestEffort'
-/** The reason that causes a Warning, by the condition's type. */
+/** For each type of condition, the reasons that also cause a Kubernetes event of type Warning. */
 export const CAPACITY_WARNINGS: Readonly<Record<string, readonly string[]>> = {
   [EXPANDED]: [OVERDUE],
   [REQUESTED]: [BEST_EFFORT],
 }
 
+/** An expansion that has not finished after this time is reported as overdue. */
 const EXPANSION_MS = 300_000
 const MESSAGE_MAX = 1000
 

@@ -1,6 +1,6 @@
 /**
- * These conditions report what can fail while all members run: archiving, backups, and any other problem that the agents list. A false one causes a
- * Warning event and appears in `status.reason`, but leaves the cluster `Running` and `Ready`.
+ * These conditions in the status of a cluster's Kubernetes object report what can fail while all members run: archiving, backups, and any other
+ * problem that the agents list. A false one causes a Warning event and appears in `status.reason`, but leaves the cluster `Running` and `Ready`.
  */
 
 import type { MemberProblem } from '../../cluster/reports/member-problem.ts'
@@ -21,6 +21,7 @@ export interface Condition {
 
 export interface ReportingPod {
   readonly name: string
+  /** The pod has the current template. `isEnding` means that it is being deleted. */
   readonly isCurrent: boolean
   readonly isEnding: boolean
   /** The pod's agent has published these in its member key. */
@@ -45,18 +46,18 @@ export interface HealthFacts {
 const ARCHIVING = 'ContinuousArchiving'
 const BACKUP = 'LastBackupSucceeded'
 const WINDOW = 'RecoveryWindowIntact'
-const OTHERS = 'ProblemFree'
-const CRASHES = 'CrashFree'
+const PROBLEM_FREE = 'ProblemFree'
+const CRASH_FREE = 'CrashFree'
 export const BACKUP_CONDITIONS: readonly string[] = [ARCHIVING, BACKUP, WINDOW]
-export const HEALTH_CONDITIONS: readonly string[] = [...BACKUP_CONDITIONS, OTHERS, CRASHES]
+export const HEALTH_CONDITIONS: readonly string[] = [...BACKUP_CONDITIONS, PROBLEM_FREE, CRASH_FREE]
 
 type Code = MemberProblem['code']
 type Verdict = readonly [status: Condition['status'], reason: string, message: string]
 
-const OF_ARCHIVING: readonly Code[] = ['archive_fails']
-const OF_BACKUP: readonly Code[] = ['backup_fails', 'backup_unconfigured']
-const OF_OTHER_SERVER: readonly Code[] = ['timeline_collision', 'foreign_timeline']
-const OF_WINDOW: readonly Code[] = ['archive_gap', 'wal_not_archived', ...OF_OTHER_SERVER]
+const ARCHIVING_CODES: readonly Code[] = ['archive_fails']
+const BACKUP_CODES: readonly Code[] = ['backup_fails', 'backup_unconfigured']
+const OTHER_WRITER_CODES: readonly Code[] = ['timeline_collision', 'foreign_timeline']
+const WINDOW_CODES: readonly Code[] = ['archive_gap', 'wal_not_archived', ...OTHER_WRITER_CODES]
 const MESSAGE_MAX = 1000
 const REPORT_LAG_MS = 300_000
 
@@ -82,23 +83,28 @@ export function healthConditions(facts: HealthFacts, previous: JsonObject): read
     : hasRepository(leader)
       ? null
       : ['Unknown', 'RollingUpdate', `${leader.name} is the leader, and its pod is still to be replaced`]
-  const failed = failure(pods.filter(hasRepository), 'BackupFailed', (code) => OF_BACKUP.includes(code))
+  const backupFailure = falseIfReported(pods.filter(hasRepository), 'BackupFailed', (code) =>
+    BACKUP_CODES.includes(code),
+  )
   // Archiving fails until the first backup has prepared the repository, so that raises no alarm unless the backup itself fails. Until then, failed
   // archiving and gaps are `Unknown`, with the reason `FirstBackupPending`.
-  const awaitsFirstBackup = makesBackups && textAt(summary, 'last') === '' && failed === null
-  const excused = (verdict: Verdict | null): Verdict | null =>
+  const awaitsFirstBackup = makesBackups && textAt(summary, 'last') === '' && backupFailure === null
+  const unlessFirstBackup = (verdict: Verdict | null): Verdict | null =>
     verdict && awaitsFirstBackup ? ['Unknown', 'FirstBackupPending', verdict[2]] : verdict
-  const stalled = excused(failure(pods, 'ArchivingFailed', (code) => OF_ARCHIVING.includes(code)))
-  const isForeign = pods.some(({ problems }) => problems.some(({ code }) => OF_OTHER_SERVER.includes(code)))
-  const gap = failure(pods, 'ArchiveGap', (code) => OF_WINDOW.includes(code))
-  const broken = isForeign ? gap : excused(gap)
-  const otherwise = (verdict: Verdict): Verdict | null => (makesBackups ? (unknown ?? verdict) : null)
+  const archivingFailure = unlessFirstBackup(
+    falseIfReported(pods, 'ArchivingFailed', (code) => ARCHIVING_CODES.includes(code)),
+  )
+  // WAL of another server in the archive is a fault even before the first backup.
+  const hasOtherWriter = pods.some(({ problems }) => problems.some(({ code }) => OTHER_WRITER_CODES.includes(code)))
+  const gap = falseIfReported(pods, 'ArchiveGap', (code) => WINDOW_CODES.includes(code))
+  const windowFailure = hasOtherWriter ? gap : unlessFirstBackup(gap)
+  const withoutFailure = (verdict: Verdict): Verdict | null => (makesBackups ? (unknown ?? verdict) : null)
   const verdicts: readonly (readonly [string, Verdict | null])[] = [
-    [ARCHIVING, stalled ?? otherwise(archiving(summary))],
-    [BACKUP, failed ?? (makesBackups ? lastBackup(summary, unknown) : null)],
-    [WINDOW, broken ?? otherwise(recoveryWindow(summary, stalled !== null))],
-    [OTHERS, otherProblems(facts, pods, previous)],
-    [CRASHES, failure(pods, 'BackendCrashed', (code) => code === 'backend_crashed')],
+    [ARCHIVING, archivingFailure ?? withoutFailure(archiving(summary))],
+    [BACKUP, backupFailure ?? (makesBackups ? lastBackup(summary, unknown) : null)],
+    [WINDOW, windowFailure ?? withoutFailure(recoveryWindow(summary, archivingFailure !== null))],
+    [PROBLEM_FREE, otherProblems(facts, pods, previous)],
+    [CRASH_FREE, falseIfReported(pods, 'BackendCrashed', (code) => code === 'backend_crashed')],
   ]
   return verdicts.flatMap(([type, verdict]) =>
     verdict ? [{ type, status: verdict[0], reason: verdict[1], message: verdict[2].slice(0, MESSAGE_MAX) }] : [],
@@ -106,20 +112,20 @@ export function healthConditions(facts: HealthFacts, previous: JsonObject): read
 }
 
 function otherProblems(facts: HealthFacts, pods: readonly ReportingPod[], previous: JsonObject): Verdict {
-  const word = textAt(previous, 'PostgresClusterStatus')
+  const clusterStatus = textAt(previous, 'PostgresClusterStatus')
   // Agents may report the router of a removed pooler as missing, because a router does not deregister in an older image or on a lost node.
   const missesPooler = ({ code, text }: ListedProblem): boolean =>
     facts.manifest?.spec.pooler === null && code === 'router_fails' && text.includes('-pooler-')
-  // An agent up to release 5.5 does not know `removed_members`, and misses such a member for a day.
+  // An agent up to release 5.5 does not know `removed_members`, and reports such a member as missing for a day.
   const isRemoved = ({ member }: ListedProblem): boolean =>
     removedIn(facts.configuration ?? null).includes(member) && !pods.some(({ name }) => name === member)
   // A restore ends with a restart, whose shutdown may wait for an archive that is not prepared yet.
   const endsRestore = ({ code }: ListedProblem): boolean =>
-    code === 'shutdown_waits' && ['Creating', 'CreateFailed'].includes(word)
+    code === 'shutdown_waits' && ['Creating', 'CreateFailed'].includes(clusterStatus)
   const isOther = (one: ListedProblem): boolean =>
-    ![missesPooler, isRemoved, endsRestore].some((excuses) => excuses(one)) &&
-    ![...OF_ARCHIVING, ...OF_BACKUP, ...OF_WINDOW].some((code) => code === one.code)
-  const isChanging = facts.isChanging || ['Creating', 'Updating'].includes(word)
+    ![missesPooler, isRemoved, endsRestore].some((isExpected) => isExpected(one)) &&
+    ![...ARCHIVING_CODES, ...BACKUP_CODES, ...WINDOW_CODES].some((code) => code === one.code)
+  const isChanging = facts.isChanging || ['Creating', 'Updating'].includes(clusterStatus)
   const listed = (facts.listed ?? publishedProblems(pods)).filter(isOther)
   const problems = shownProblems([...listed, ...overloadProblems(pods, listed)], isChanging).map((one) => ({
     ...one,
@@ -133,7 +139,7 @@ function otherProblems(facts: HealthFacts, pods: readonly ReportingPod[], previo
       problemsText(problems, MESSAGE_MAX),
     ]
   if (facts.members === null && pods.length > 0) return ['Unknown', 'NotReported', 'no agent answers']
-  return ['True', OTHERS, 'no agent reports another problem']
+  return ['True', PROBLEM_FREE, 'no agent reports another problem']
 }
 
 const RECHECK_MS = 60_000
@@ -143,11 +149,15 @@ const RECHECK_MS = 60_000
  * @returns the milliseconds until the next reconcile, or `null` while `ProblemFree` is not false
  */
 export function problemsRecheckMs(status: JsonObject): number | null {
-  const own = listAt(status, 'conditions').find((one) => textAt(one, 'type') === OTHERS)
+  const own = listAt(status, 'conditions').find((one) => textAt(one, 'type') === PROBLEM_FREE)
   return textAt(own, 'status') === 'False' ? RECHECK_MS : null
 }
 
-function failure(pods: readonly ReportingPod[], reason: string, counts: (code: Code) => boolean): Verdict | null {
+function falseIfReported(
+  pods: readonly ReportingPod[],
+  reason: string,
+  counts: (code: Code) => boolean,
+): Verdict | null {
   const texts = pods.flatMap(({ name, problems }) =>
     problems
       .filter(({ code }) => counts(code))
@@ -214,7 +224,7 @@ export function healthNews(before: JsonObject, now: JsonObject): readonly Condit
   }
   return HEALTH_CONDITIONS.flatMap((type) => {
     const [old, next] = [read(before, type), read(now, type)]
-    if (!next || (type === OTHERS && !old && next.status === 'True')) return []
+    if (!next || (type === PROBLEM_FREE && !old && next.status === 'True')) return []
     if (type === BACKUP && next.status === 'True' && isOldBackup(conditionIn(before, type), now)) return []
     // The message of a failure may change with each attempt, so only its reason counts. The message of a success names the backup.
     const isNewBackup = type === BACKUP && next.status === 'True' && next.message !== old?.message

@@ -1,4 +1,8 @@
-/** `NodesHealthy` reports problems with the nodes of a cluster, and a drain that the cluster blocks. It changes neither `Ready` nor `phase`. */
+/**
+ * Builds `NodesHealthy`, a condition in the status of a cluster's Kubernetes object. It reports problems with the members' nodes, and a node drain
+ * that the cluster's disruption budgets block. It changes neither `Ready` nor `phase`. Of a pod, `mustMove` says that its node is being drained,
+ * `isEnding` that it is being deleted, and `heldAs` which budget selects it.
+ */
 import { namesText } from '../../cluster/text/quantities.ts'
 import { sharedNodes } from './failover-ready.ts'
 import type { Condition } from './health.ts'

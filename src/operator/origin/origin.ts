@@ -1,6 +1,9 @@
 /*
  * A clone or a standby cluster starts from another cluster's data. Before its pods exist, the operator checks that source and writes what they need
  * into Secrets: the `CLONE_…` variables, or the source's passwords. A `place` is the set of variables that locate a backup repository.
+ *
+ * A clone may also replace a deleted cluster of the same name, and then needs that cluster's repository for its own backups. The variables
+ * `BACKUP_TAKE_OVER` and `BACKUP_ENDED_WRITER` tell its agent what is known about that former cluster.
  */
 import { errorText } from '../../cluster/text/error-text.ts'
 import type { JsonObject } from '../../cluster/text/json.ts'
@@ -53,29 +56,30 @@ export async function prepareOrigin(
   const name = originSecretOf(manifest.name)
   const cluster = { scope, manifest, settings }
   try {
+    // `system` is the cluster's system identifier in the DCS, which is empty until the cluster has data.
     const isNew = system === ''
     if (isNew && standby?.host) await sharePasswords(cluster, standby.host)
-    const before = await readData(scope, 'Secret', name)
+    const existing = await readData(scope, 'Secret', name)
     if (!isNew || !clone) {
-      if ('CLONE_METHOD' in before)
+      if ('CLONE_METHOD' in existing)
         await scope.api.delete({ ...SECRET, namespace: scope.namespace, name }, scope.budget)
       return null
     }
     const claim = claimOf(manifest.name, 0)
     if (
-      !('CLONE_METHOD' in before) &&
+      !('CLONE_METHOD' in existing) &&
       (await readObject(scope, { apiVersion: 'v1', kind: 'PersistentVolumeClaim' }, claim))
     )
       return `spec.clone needs new volumes, and ${claim} is there already: remove the section to go on with its data, or clone under another name`
     const variables = await cloneVariables(cluster, clone)
     if (typeof variables === 'string') return variables
-    if (Object.keys(variables).some((key) => key.startsWith('CLONE_TARGET_') && variables[key] !== before[key]))
+    if (Object.keys(variables).some((key) => key.startsWith('CLONE_TARGET_') && variables[key] !== existing[key]))
       await archiveWal(cluster, variables['CLONE_SCOPE'] ?? '')
     // `BACKUP_TAKE_OVER` is the time by which the repository's former cluster should have stopped. Later reconciles do not move it forward, because
     // a former cluster that still archives after that time must keep its repository.
-    const goneAt = before['BACKUP_TAKE_OVER'] ?? new Date(clock.wallMs() + LAST_WAL_MS).toISOString()
-    const takeOver = (await isSuccessor(cluster, clone)) ? { BACKUP_TAKE_OVER: goneAt } : {}
-    const writer = (await endedWriter(cluster, ended)) ?? before['BACKUP_ENDED_WRITER']
+    const goneAt = existing['BACKUP_TAKE_OVER'] ?? new Date(clock.wallMs() + LAST_WAL_MS).toISOString()
+    const takeOver = (await replacesBackedUpCluster(cluster, clone)) ? { BACKUP_TAKE_OVER: goneAt } : {}
+    const writer = (await endedWriter(cluster, ended)) ?? existing['BACKUP_ENDED_WRITER']
     const all = { ...variables, ...takeOver, ...(writer === undefined ? {} : { BACKUP_ENDED_WRITER: writer }) }
     await writeSecret(scope, { name, labels: labelsOf(manifest, settings) }, all)
     return null
@@ -91,7 +95,7 @@ const LAST_WAL_MS = 90_000
  * Whether the Backup shows that this cluster's repository belonged to an earlier cluster of the same namespace and name. The earlier cluster must
  * have been deleted, because this one has its name and no data.
  */
-async function isSuccessor(cluster: NewCluster, clone: CloneSpec): Promise<boolean> {
+async function replacesBackedUpCluster(cluster: NewCluster, clone: CloneSpec): Promise<boolean> {
   const { scope, manifest } = cluster
   if (clone.kind !== 'backup') return false
   const former = await readData(scope, 'Secret', placeSecretOf(clone.backup))
@@ -110,7 +114,7 @@ async function endedWriter(cluster: NewCluster, ended: Predecessor | null): Prom
 }
 
 async function isOwnRepository({ scope, manifest, settings }: NewCluster, former: Variables): Promise<boolean> {
-  const own = await readPlace(scope, mapAt(wantedSet(manifest, settings), 'spec', 'template'))
+  const own = await readPlace(scope, mapAt(wantedStatefulSet(manifest, settings), 'spec', 'template'))
   return addressOf(own) === addressOf(former)
 }
 
@@ -165,7 +169,7 @@ async function fromServer(
   if (!source || password === undefined)
     return `spec.clone.cluster is ${name}: expected another cluster that runs in this namespace`
   return (
-    otherVersion(manifest, textAt(source, 'status', 'majorVersion')) ?? {
+    versionMismatch(manifest, textAt(source, 'status', 'majorVersion')) ?? {
       CLONE_METHOD: 'CLONE_WITH_BASEBACKUP',
       CLONE_SCOPE: name,
       CLONE_HOST: name,
@@ -183,18 +187,19 @@ async function fromArchive(
   // For a deleted source, the operator assumes the repository that this manifest would have under the source's name.
   const set =
     (source && (await readObject(scope, { apiVersion: 'apps/v1', kind: 'StatefulSet' }, cluster))) ??
-    wantedSet({ ...manifest, name: cluster }, settings)
+    wantedStatefulSet({ ...manifest, name: cluster }, settings)
   const place = withGiven(await readPlace(scope, mapAt(set, 'spec', 'template')), given)
   const isInEnvironment = manifest.spec.pod.env.some((entry) => textAt(entry, 'name').startsWith('CLONE_'))
   if (!hasAddress(place) && !isInEnvironment)
     return `spec.clone.cluster is ${cluster}, and no place of its backups is known: set spec.clone.backup or spec.clone.s3_wal_path`
   if (place['WAL_BUCKET_SCOPE_SUFFIX'] === `/${manifest.uid}` && !('WALG_S3_PREFIX' in place))
     return `spec.clone.uid is missing: the path of the backups has the metadata.uid that ${cluster} had`
+  // `given` are the repository settings in `spec.clone`. They may name another repository, which the source's status does not describe.
   const known = Object.keys(given).length === 0 ? source : null
   return (
-    otherVersion(manifest, textAt(known, 'status', 'majorVersion')) ??
-    tooEarly(target, textAt(known, 'status', 'backup', 'restorableFrom')) ??
-    missingVolume(place, wantedSet(manifest, settings)) ??
+    versionMismatch(manifest, textAt(known, 'status', 'majorVersion')) ??
+    whyTargetIsTooEarly(target, textAt(known, 'status', 'backup', 'restorableFrom')) ??
+    missingVolume(place, wantedStatefulSet(manifest, settings)) ??
     restoreVariables(place, target)
   )
 }
@@ -210,14 +215,14 @@ async function fromBackup(
   const place = await readData(scope, 'Secret', placeSecretOf(name))
   if (!('SCOPE' in place)) return `spec.clone.backup is ${name}, and its Secret ${placeSecretOf(name)} is missing`
   return (
-    otherVersion(manifest, textAt(backup, 'status', 'version')) ??
-    tooEarly(target, textAt(backup, 'status', 'finishedAt')) ??
-    missingVolume(place, wantedSet(manifest, settings)) ??
+    versionMismatch(manifest, textAt(backup, 'status', 'version')) ??
+    whyTargetIsTooEarly(target, textAt(backup, 'status', 'finishedAt')) ??
+    missingVolume(place, wantedStatefulSet(manifest, settings)) ??
     restoreVariables(place, target, textAt(backup, 'status', 'label'))
   )
 }
 
-function wantedSet(manifest: Manifest, settings: Settings): JsonObject {
+function wantedStatefulSet(manifest: Manifest, settings: Settings): JsonObject {
   return statefulSet(manifest, settings, { replicas: 0, firstConfiguration: '' })
 }
 
@@ -225,12 +230,12 @@ function wantedSet(manifest: Manifest, settings: Settings): JsonObject {
  * Returns an error text if the manifest asks for another major version than the clone's source has.
  * @param version the source's major version, or empty if it is not known
  */
-function otherVersion({ spec }: Manifest, version: string): string | null {
+function versionMismatch({ spec }: Manifest, version: string): string | null {
   if (version === '' || version === spec.version) return null
   return `spec.postgresql.version is ${spec.version}: expected ${version}, the version of the data that are cloned`
 }
 
-function tooEarly({ CLONE_TARGET_TIME: timestamp = '' }: Variables, first: string): string | null {
+function whyTargetIsTooEarly({ CLONE_TARGET_TIME: timestamp = '' }: Variables, first: string): string | null {
   const [wantedMs, firstMs] = [momentMs(timestamp), momentMs(first)]
   if (wantedMs === null || firstMs === null || wantedMs > firstMs) return null
   return `spec.clone.timestamp is ${timestamp}: expected a time after ${first}, when the backup was finished`

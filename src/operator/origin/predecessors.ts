@@ -19,7 +19,7 @@ export interface Predecessor {
   readonly pod: JsonObject
 }
 
-interface Watched {
+interface ClusterPods {
   /** Maps the UID of each pod that has not ended to the timeline on which it was last seen as the primary, or to 0 if it never was. */
   readonly unended: Map<string, number>
   /** The last primary. Its field `pod` is `null` until its pod has ended. */
@@ -31,7 +31,7 @@ const KEPT_MS = 86_400_000
 
 /** Records which deleted clusters were seen to end. Its methods take a cluster as `NAMESPACE/NAME`. */
 export class Predecessors {
-  readonly #clusters = new Map<string, Watched>()
+  readonly #clusters = new Map<string, ClusterPods>()
 
   noticePod(cluster: string, pod: JsonObject): void {
     if (textAt(pod, 'spec', 'nodeName') === '') return

@@ -1,6 +1,8 @@
 /*
- * Runs `spec.bootstrapSQL`. Invariant: a script commits together with the record that it has run, which is a role setting of the superuser. So it
- * takes effect once, whenever the operator is killed. A script that has failed runs again only when it or the manifest has changed.
+ * Runs `spec.bootstrapSQL`, the user's SQL scripts for a new cluster, which come from ConfigMaps or Secrets.
+ *
+ * Invariant: a script commits together with the record that it has run, which is a role setting of the superuser. So it takes effect once, whenever
+ * the operator is killed. A script that has failed runs again only when it or the manifest has changed.
  */
 import { createHash } from 'node:crypto'
 import { type Client, DatabaseError } from 'pg'
@@ -38,7 +40,7 @@ export async function planBootstrapSql(
   return isWritten ? null : 'spec.bootstrapSQL: the status cannot be written'
 }
 
-interface Loaded extends BootstrapScript {
+interface LoadedScript extends BootstrapScript {
   readonly sql: string
   readonly version: string
 }
@@ -57,12 +59,13 @@ export async function runBootstrapSql(
   const record = mapAt(report.status, 'bootstrapSQL')
   const isDue = ['Pending', 'Failed'].includes(textAt(record, 'phase')) && settings.enable_database_access
   if (!isDue || !leader || !members?.some(({ isLeader, isHealthy }) => isLeader && isHealthy)) return null
-  const scripts: Loaded[] = []
+  const scripts: LoadedScript[] = []
   for (const script of manifest.spec.bootstrapSql) {
     const loaded = await load(scope, script)
     if (typeof loaded === 'string') return `${script.field}: ${loaded}`
     scripts.push(loaded)
   }
+  // `attempt` identifies these versions of the manifest and the scripts. The status has it only after a failure, which is then not repeated.
   const attempt = [manifest.generation, ...scripts.map(({ version }) => version)].join('/')
   if (record['attempt'] === attempt) return textAt(record, 'message')
   const since = textAt(record, 'since')
@@ -76,7 +79,10 @@ export async function runBootstrapSql(
   }
 }
 
-async function load({ api, manifest, budget }: ReconcileScope, script: BootstrapScript): Promise<Loaded | string> {
+async function load(
+  { api, manifest, budget }: ReconcileScope,
+  script: BootstrapScript,
+): Promise<LoadedScript | string> {
   const { kind, name, key } = script
   const reference = { apiVersion: 'v1', kind, namespace: manifest.namespace, name }
   const found = await api.get(reference, budget)
@@ -89,12 +95,13 @@ async function load({ api, manifest, budget }: ReconcileScope, script: Bootstrap
 /** @throws for a transient failure */
 async function runAll(
   access: Access,
-  scripts: readonly Loaded[],
+  scripts: readonly LoadedScript[],
   sinceIso: string,
 ): Promise<{ readonly phase: string; readonly message: string }> {
   const { rows } = await inDatabase(access, 'postgres', (client) =>
     client.query<{ system: string }>('SELECT system_identifier::text AS system FROM pg_control_system()'),
   )
+  // A system identifier contains the time of initdb. Data from before the scripts were planned are not those of a new cluster.
   if (!isInitializedSince(rows[0]?.system ?? '0', sinceIso)) return SKIPPED
   for (const script of scripts) {
     const { field, kind, name, key, database } = script
@@ -117,7 +124,7 @@ async function runAll(
 const BEGIN = `BEGIN; SET LOCAL statement_timeout = '55s'; SET LOCAL synchronous_commit = on; SET LOCAL client_min_messages = error;
   SELECT pg_advisory_xact_lock(hashtext('spec.bootstrapSQL'))`
 /** These settings keep a Secret's script out of the log, where it would appear as the context of an error or a warning. */
-const UNLOGGED = `SET LOCAL log_min_messages = panic; SET LOCAL log_statement = none; SET LOCAL log_min_duration_statement = -1`
+const SUPPRESS_LOGGING = `SET LOCAL log_min_messages = panic; SET LOCAL log_statement = none; SET LOCAL log_min_duration_statement = -1`
 /**
  * The script runs in a DO block, where a COMMIT is an error, so no part of a script can commit without the rest. The block also keeps the results of
  * its queries from being sent to the operator.
@@ -126,17 +133,17 @@ const EXECUTE = `SET LOCAL search_path = "$user", public;
   DO $$ BEGIN EXECUTE pg_catalog.current_setting('matriarch_operator.script'); END $$; COMMIT`
 
 /** Runs a script unless it has run before. @returns PostgreSQL's error, whose text may quote the script, or `null` on success */
-async function runOnce(client: Client, script: Loaded): Promise<DatabaseError | null> {
+async function runOnce(client: Client, script: LoadedScript): Promise<DatabaseError | null> {
   const { database, kind, name, key, sql } = script
   const digest = createHash('sha256').update(JSON.stringify([database, kind, name, key]))
-  const mark = `matriarch_operator.bootstrap_sql_${digest.digest('hex').slice(0, 16)}`
+  const doneSetting = `matriarch_operator.bootstrap_sql_${digest.digest('hex').slice(0, 16)}`
   await client.query(BEGIN)
   const marks = await client.query(
-    `SELECT FROM pg_db_role_setting WHERE ${quoteLiteral(`${mark}=done`)} = ANY (setconfig)`,
+    `SELECT FROM pg_db_role_setting WHERE ${quoteLiteral(`${doneSetting}=done`)} = ANY (setconfig)`,
   )
   if (marks.rows.length > 0) return null
-  await client.query(`ALTER ROLE SESSION_USER SET ${mark} = done`)
-  if (kind === 'Secret') await client.query(UNLOGGED)
+  await client.query(`ALTER ROLE SESSION_USER SET ${doneSetting} = done`)
+  if (kind === 'Secret') await client.query(SUPPRESS_LOGGING)
   try {
     await client.query("SELECT FROM set_config('matriarch_operator.script', $1, true)", [sql])
     await client.query(EXECUTE)

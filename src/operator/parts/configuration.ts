@@ -19,10 +19,10 @@ import type { ReconcileScope } from './reconcile-scope.ts'
  * These annotations record which values come from the manifest, and when they last changed. They are on a Service that lives as long as the
  * cluster.
  */
-const MANAGED = 'matriarch/managed-configuration'
-const CHANGED = 'matriarch/configuration-changed-ms'
+const MANAGED_ANNOTATION = 'matriarch/managed-configuration'
+const CHANGED_ANNOTATION = 'matriarch/configuration-changed-ms'
 /** This annotation lists the problems that the members had before the last change of the configuration, which may have corrected them. */
-const EARLIER = 'matriarch/earlier-problems'
+const EARLIER_PROBLEMS_ANNOTATION = 'matriarch/earlier-problems'
 
 const LOOP_WAIT_S = 10
 /** An agent needs this long to reload PostgreSQL and to publish the result. */
@@ -35,7 +35,7 @@ const NO_DEMOTION =
 export interface Configured {
   /** Not every agent has had a cycle since the last change, so it is not known yet which members have to restart. */
   readonly isSpreading: boolean
-  /** These problems are known to be about the current configuration. */
+  /** The members' problems, without those that may only be left over from before the last change. */
   readonly problems: readonly MemberProblem[]
 }
 
@@ -50,10 +50,10 @@ export async function configure(
   const reference = { apiVersion: 'v1', kind: 'Service', namespace, name: podsService(name) }
   const found = await api.get(reference, budget)
   if (found.kind !== 'done') return failed(troubleOf(reference, found))
-  const notes = mapAt(found.object, 'metadata', 'annotations')
-  const managed = listAt(parseJson(textAt(notes, MANAGED))).filter((path) => typeof path === 'string')
+  const recorded = mapAt(found.object, 'metadata', 'annotations')
+  const managed = listAt(parseJson(textAt(recorded, MANAGED_ANNOTATION))).filter((path) => typeof path === 'string')
   const recordManaged = async (paths: ManagedPaths, more: JsonObject = {}): Promise<string | null> => {
-    const annotations = { [MANAGED]: JSON.stringify(paths), ...more }
+    const annotations = { [MANAGED_ANNOTATION]: JSON.stringify(paths), ...more }
     const outcome = await api.merge(reference, { metadata: { annotations } }, budget)
     return outcome.kind === 'done' ? null : troubleOf(reference, outcome)
   }
@@ -62,30 +62,31 @@ export async function configure(
   const patch = configurationPatch(configuration, wanted, managed)
   if (patch !== null) {
     // The annotation is written before the configuration, so that an operator which is killed in between still knows that these values are its own.
-    const trouble = await recordManaged([...new Set([...managed, ...paths])], {
-      [CHANGED]: String(clock.wallMs()),
-      [EARLIER]: JSON.stringify([...new Set(problems.map(({ text }) => text))]),
+    const failure = await recordManaged([...new Set([...managed, ...paths])], {
+      [CHANGED_ANNOTATION]: String(clock.wallMs()),
+      [EARLIER_PROBLEMS_ANNOTATION]: JSON.stringify([...new Set(problems.map(({ text }) => text))]),
     })
-    if (trouble !== null) return failed(trouble)
+    if (failure !== null) return failed(failure)
     log.info(`${namespace}/${name}: the configuration changes: ${Object.keys(patch).join(', ')}`)
     return agent.configure(patch, { signal: budget.signal }).then(
       () => done({ isSpreading: true, problems: [] }),
       (error: unknown) => failed(`configuration: ${errorText(error)}`),
     )
   }
+  // The dynamic configuration also tells the agents in which availability zone each member's node is.
   const zones = zonesPatch(configuration, wanted, pods)
   // A failure is only logged: the cluster works without the zones, and NodesHealthy reports a standby in the leader's zone.
   if (zones !== null)
     await agent.configure(zones, { signal: budget.signal }).catch((error: unknown) => {
       log.warning(`${namespace}/${name}: the agents have not learnt the zones of their nodes: ${errorText(error)}`)
     })
-  const changedMs = Number(textAt(notes, CHANGED))
-  const trouble = JSON.stringify(paths) === JSON.stringify(managed) ? null : await recordManaged(paths)
+  const changedMs = Number(textAt(recorded, CHANGED_ANNOTATION))
+  const failure = JSON.stringify(paths) === JSON.stringify(managed) ? null : await recordManaged(paths)
   const loopWait = configuration['loop_wait']
   const cycleMs = 1000 * (typeof loopWait === 'number' ? loopWait : LOOP_WAIT_S)
   const isSpreading = Math.abs(clock.wallMs() - changedMs) < cycleMs + PUBLISH_MS
-  const earlier = isSpreading ? listAt(parseJson(textAt(notes, EARLIER))) : []
-  if (trouble !== null) return failed(trouble)
+  const earlier = isSpreading ? listAt(parseJson(textAt(recorded, EARLIER_PROBLEMS_ANNOTATION))) : []
+  if (failure !== null) return failed(failure)
   return done({ isSpreading, problems: problems.filter(({ text }) => !earlier.includes(text)) })
 }
 

@@ -1,6 +1,7 @@
 /*
- * A change of TLS or of the routers' password must reach the poolers and the members in the right order, or clients lose their way to the primary.
- * This file gives each its settings, and holds the members' update back while a pooler could not follow it.
+ * A pooler pod runs PgBouncer and a router, which asks the members' REST API for the primary. A change of TLS or of the routers' password must reach
+ * the poolers and the members in the right order, or clients can no longer reach the primary. This file decides the settings of both, and delays the
+ * members' rolling update while a pooler could not work with the updated members.
  */
 import type { JsonObject } from '../../cluster/text/json.ts'
 import { troubleOf } from '../api.ts'
@@ -18,13 +19,13 @@ import { poolerPods } from './poolers.ts'
 import type { ReconcileScope } from './reconcile-scope.ts'
 
 export interface Connections {
-  /** The manifest, in which `secureConnections` and `verifiesServers` are no longer `null`. */
+  /** The manifest, with `secureConnections` and `verifiesServers` decided where the user has left them unset. */
   readonly manifest: Manifest
   /** The poolers get their own version of the manifest, because they may move to TLS later. */
   readonly ofPoolers: Manifest
   /** The members have TLS on their REST API, or some of them do during a rolling update. */
   readonly hasRestTls: boolean
-  /** Why no healthy member may get the new template yet. */
+  /** Why the rolling update of healthy members has to wait for a pooler; `null` if it need not. */
   readonly hold: Wait | null
 }
 
@@ -35,27 +36,31 @@ export async function keepConnections(
     readonly before: JsonObject | undefined
     readonly pods: readonly JsonObject[]
     readonly hasData: boolean
+    /** The system passwords that the members have now. `nextRouters` lists the router passwords that a rotation is about to introduce. */
     readonly applied: AppliedPasswords | null
   },
 ): Promise<Outcome<Connections>> {
   const { before, pods, hasData, applied } = facts
   const reference = secretReference(scope.manifest, restSecret(scope.manifest.name))
-  const earlier = !before && hasData ? await scope.api.get(reference, scope.budget) : null
-  if (earlier && 'reason' in earlier) return failed(troubleOf(reference, earlier))
-  const hadRestTls = earlier && earlier.kind === 'done'
+  // If the cluster has data but neither a template nor a pod, only the certificate's Secret shows whether it has used TLS for the REST API.
+  const restCertificate = !before && hasData ? await scope.api.get(reference, scope.budget) : null
+  if (restCertificate && 'reason' in restCertificate) return failed(troubleOf(reference, restCertificate))
+  const hadRestTls = restCertificate && restCertificate.kind === 'done'
   const manifest = withConnections(scope.manifest, scope.settings, { before, pods, hadRestTls })
-  const isInUse = manifest.spec.pod.secureConnections === true || pods.some(hasRestTls)
-  const trouble = isInUse ? await keepRestCertificate(scope) : null
+  const usesRestTls = manifest.spec.pod.secureConnections === true || pods.some(hasRestTls)
+  const certificateError = usesRestTls ? await keepRestCertificate(scope) : null
   const isRotating = applied !== null && applied.nextRouters.length > 0
   let hold: Wait | null = null
   if (changesCertificate(manifest, pods))
-    hold = await unfitPooler(scope, poolerVerifies, 'would refuse the new certificate')
+    hold = await waitForUnfitPooler(scope, poolerVerifies, 'would refuse the new certificate')
   if (isRotating)
-    hold ??= await unfitPooler(scope, (pod) => lacksNextRouter(pod, applied), 'lacks the new router-password')
+    hold ??= await waitForUnfitPooler(scope, (pod) => lacksNextRouter(pod, applied), 'lacks the new router-password')
   // During a change of the router password, poolers keep plain HTTP until all members have TLS. Otherwise there would be a deadlock: a pooler that
   // expects TLS gets ready only when the leader has TLS, and the leader's update waits for that pooler.
   const ofPoolers = isRotating && !pods.every(hasRestTls) ? withPlainRest(manifest) : manifest
-  return trouble !== null ? failed(trouble) : done({ manifest, ofPoolers, hasRestTls: isInUse, hold })
+  return certificateError !== null
+    ? failed(certificateError)
+    : done({ manifest, ofPoolers, hasRestTls: usesRestTls, hold })
 }
 
 function withPlainRest({ spec, ...rest }: Manifest): Manifest {
@@ -66,7 +71,7 @@ function withPlainRest({ spec, ...rest }: Manifest): Manifest {
  * Looks for a pooler pod that could not serve its clients once the leader has the new template, and returns a wait for that pod's end. A terminating
  * pod counts too, because it may still have clients.
  */
-async function unfitPooler(
+async function waitForUnfitPooler(
   scope: ReconcileScope,
   isUnfit: (pod: JsonObject) => boolean,
   why: string,

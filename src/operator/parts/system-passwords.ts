@@ -43,15 +43,15 @@ export async function recordFirstPasswords(
   wanted: SystemPasswords,
   pods: readonly JsonObject[],
 ): Promise<string | null> {
-  const isUnchecked = isManaged(scope) && pods.every((pod) => textAt(pod, 'status', 'phase') === 'Pending')
+  const isUnchecked = managesRoles(scope) && pods.every((pod) => textAt(pod, 'status', 'phase') === 'Pending')
   const stored = await ensureSecret(scope, appliedSecret(scope.manifest.name), () =>
     printApplied({ ...appliedAfter(null, wanted), ...(isUnchecked ? { isUnchecked } : {}) }),
   )
   return typeof stored === 'string' ? stored : null
 }
 
-/** A standby cluster gets its roles from its source. */
-function isManaged({ manifest, settings }: ReconcileScope): boolean {
+/** Whether the operator sets the passwords in PostgreSQL. It does not in a standby cluster, which gets its roles from its source. */
+function managesRoles({ manifest, settings }: ReconcileScope): boolean {
   return !manifest.spec.standby && settings.enable_database_access
 }
 
@@ -65,11 +65,15 @@ async function hasOwnPasswords({ api, manifest, settings, budget }: ReconcileSco
 export interface PasswordState {
   /** `NAME.applied` has got a new password. */
   readonly isChanged: boolean
-  /** Why the operator cannot log in, although no change of a Secret is pending. Pods may still be replaced, since a newer image can end it. */
+  /** Why the operator cannot log in, although no change of a Secret is pending. Pods may still be replaced, because a newer image may cure that. */
   readonly lockout: string | null
 }
 
-/** Applies the Secrets of the system users: first to the server, then to the Secret `NAME.applied`, whose counters replace the pods after an edit. */
+/**
+ * Applies the Secrets of the system users: first to the server, then to the Secret `NAME.applied`. That Secret counts the edits, and a higher count
+ * replaces the pods. If the server may have other passwords than those on record, this also sets them again.
+ * @param areMembersCurrent every member pod has the current template, and so the passwords on record
+ */
 export async function applySystemPasswords(
   scope: ReconcileScope,
   { leader, members, pods, agents, isPaused }: Pick<Observation, 'leader' | 'members' | 'pods' | 'agents' | 'isPaused'>,
@@ -80,30 +84,33 @@ export async function applySystemPasswords(
   const { manifest, log } = scope
   const after = appliedAfter(before, wanted, areMembersCurrent)
   const changes = after.memberChanges + after.poolerChanges
-  const isChange = before !== null && changes > before.memberChanges + before.poolerChanges
+  const isNewEdit = before !== null && changes > before.memberChanges + before.poolerChanges
   // A change is refused during a pause, because no pod is replaced then, and the replicas would be left with the old password.
-  if (isChange && isPaused) return failed('a Secret of a system user has changed: resume the cluster to apply it')
+  if (isNewEdit && isPaused) return failed('a Secret of a system user has changed: resume the cluster to apply it')
+  // A Secret has been edited at some time, now or earlier.
   const isEdited = changes > 0
-  const isUp = leader !== null && members?.some(({ isLeader, isHealthy }) => isLeader && isHealthy) === true
-  if (isManaged(scope) && isEdited && !isUp) return done({ isChanged: false, lockout: null })
-  const isReachable = isManaged(scope) && isUp
+  const isLeaderHealthy = leader !== null && members?.some(({ isLeader, isHealthy }) => isLeader && isHealthy) === true
+  if (managesRoles(scope) && isEdited && !isLeaderHealthy) return done({ isChanged: false, lockout: null })
+  const isReachable = managesRoles(scope) && isLeaderHealthy
   const areRefused = areReplicasRefused(members ?? [], pods)
-  const isSuspect = isReachable && !isPaused && (before?.isUnchecked === true || areRefused)
-  const mayRepair = isSuspect && !(await hasOwnPasswords(scope))
+  // The server's passwords are in doubt if the record was never checked against the data, or if the primary refuses its replicas.
+  const mayDifferOnServer = isReachable && !isPaused && (before?.isUnchecked === true || areRefused)
+  const mayRepair = mayDifferOnServer && !(await hasOwnPasswords(scope))
   const task = { before, wanted, isEdited, mayRepair, areRefused }
   const { failure, isChecked } =
     isReachable && (isEdited || mayRepair)
       ? await keepServerPasswords(scope, { ...task, leader, agent: agents.get(leader.name) }, report)
-      : { failure: null, isChecked: isSuspect }
-  if (failure !== null && (isChange || !mayRepair)) return failed(failure)
+      : { failure: null, isChecked: mayDifferOnServer }
+  if (failure !== null && (isNewEdit || !mayRepair)) return failed(failure)
   const name = appliedSecret(manifest.name)
-  const mark = before?.isUnchecked && !isChecked ? { isUnchecked: before.isUnchecked } : {}
+  const uncheckedMark = before?.isUnchecked && !isChecked ? { isUnchecked: before.isUnchecked } : {}
   const data = { ...printApplied(after), ...(before?.isUnchecked && isChecked ? { isUnchecked: 'false' } : {}) }
   const stored = await ensureSecret(scope, name, () => data)
   if (typeof stored === 'string') return failed(stored)
-  if (isChange) log.info(`${manifest.namespace}/${manifest.name}: a system password has changed; its pods are replaced`)
-  const trouble = isDeepStrictEqual(parseApplied(stored), { ...after, ...mark })
+  if (isNewEdit)
+    log.info(`${manifest.namespace}/${manifest.name}: a system password has changed; its pods are replaced`)
+  const updateError = isDeepStrictEqual(parseApplied(stored), { ...after, ...uncheckedMark })
     ? null
     : await updateSecret(scope, name, data)
-  return trouble === null ? done({ isChanged: isChange, lockout: failure }) : failed(trouble)
+  return updateError === null ? done({ isChanged: isNewEdit, lockout: failure }) : failed(updateError)
 }

@@ -1,3 +1,6 @@
+/*
+ * Prepares the move of a running cluster's WAL to a volume of its own, when `spec.walVolume` is added to its manifest.
+ */
 import type { JsonObject } from '../../cluster/text/json.ts'
 import { withBudget } from '../../ports/clock.ts'
 import { referenceOf, troubleOf } from '../api.ts'
@@ -41,9 +44,12 @@ export async function makeRoomForWal(
   const { size } = verdict
   if (size === spec.walVolume.size) return null
   const template = mapAt(claimTemplates({ ...spec, walVolume: { ...spec.walVolume, size } }).at(-1))
-  const marks = { labels: labelsOf(manifest, settings), annotations: { [GROWN_FROM]: spec.walVolume.size } }
+  const labelsAndAnnotations = {
+    labels: labelsOf(manifest, settings),
+    annotations: { [GROWN_FROM]: spec.walVolume.size },
+  }
   for (const { name } of members) {
-    const claim = { ...template, metadata: { ...marks, namespace, name: `${VOLUMES.wal.name}-${name}` } }
+    const claim = { ...template, metadata: { ...labelsAndAnnotations, namespace, name: `${VOLUMES.wal.name}-${name}` } }
     const outcome = await api.create(claim, budget)
     if (outcome.kind !== 'done') return troubleOf(referenceOf(claim), outcome)
   }
@@ -60,6 +66,7 @@ async function walBytes(
   if (pod.ip === '') return 0
   const sql = "SELECT sum(size)::text AS bytes FROM pg_ls_waldir() WHERE name ~ '^[0-9A-F]{24}'"
   const answer = await withBudget(scope.clock, MEASURE_MS, scope.budget.signal, (budget) =>
+    // `withLeader` logs in to whichever pod it is given, so it serves for a replica too.
     withLeader({ ...scope, budget }, pod, passwords, (access) =>
       inDatabase(access, 'postgres', (client) => client.query<{ bytes: string }>(sql)),
     ),

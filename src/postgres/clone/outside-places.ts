@@ -17,6 +17,8 @@ import { newWalPlace } from '../wal/wal-place.ts'
  * A "place" is a tablespace or WAL directory outside the data directory. pg_basebackup writes tablespaces first, to the paths that they have at the
  * source, and the links to them last. An interrupted run leaves them behind, and the next run refuses directories that are not empty. So the agent
  * records before the copy which directories were empty: what they contain afterwards belongs to that copy alone.
+ *
+ * Such a directory can also outlive a data directory that was lost or removed by hand. It then blocks a new copy, and is renamed, never deleted.
  */
 
 /** What PostgreSQL makes in a tablespace: `PG_15_202209061`. */

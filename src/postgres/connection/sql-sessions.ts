@@ -61,7 +61,7 @@ const LOCKED_POLL_MS = 1000
 const LOCKED_POLLS = 20
 const OPEN_LIMIT_MS = 3000
 /** The time limit for an observation. The server cancels the statement after 2 s; a server that does not even do that hangs. */
-const LOOK_LIMIT_MS = 2600
+const OBSERVATION_LIMIT_MS = 2600
 /** An observation waits this long for a running login check. A slower check may be counted as a client's session. */
 const LOGIN_WAIT_MS = 250
 const READINESS_LIMIT_MS = 1000
@@ -81,7 +81,7 @@ const LIMITS_BELOW_CONTROL_FILE = `SELECT name
 export const WRITE_WAL = `SELECT pg_catalog.txid_current() FROM pg_catalog.set_config('synchronous_commit', 'off', true)`
 
 /** `final`: an immediate second attempt would not help. `isQueryRefused`: the server has answered the status query with an error. */
-type Look = ObservationOutcome & { readonly final?: boolean; readonly isQueryRefused?: boolean }
+type StatusQueryResult = ObservationOutcome & { readonly final?: boolean; readonly isQueryRefused?: boolean }
 
 type CatalogFacts = Pick<Observation, 'writeLimit' | 'checksumFailures'>
 
@@ -96,8 +96,11 @@ interface SessionHooks {
 }
 
 /**
- * The agent's own connections to its server, and the statements that it runs there. An observation is the result of the one status query
- * (monitoring/observation.ts). `observe` runs it once per HA cycle, and `look` runs it afresh for other callers.
+ * The agent's own connections to its server, and the statements that it runs there. Two connections stay open: `heartbeat` for the HA cycle, and one
+ * for the REST server. Slow statements, such as a checkpoint, get a connection of their own.
+ *
+ * An observation is the result of the one status query (monitoring/observation.ts). `observe` runs it once per HA cycle, and `look` runs it afresh
+ * for other callers.
  *
  * An exclusive lock on a system catalog, as VACUUM FULL takes, blocks every login although the server is healthy. This class also detects that
  * (`loginLock`), so that it is not taken for a hang.
@@ -113,7 +116,7 @@ export class SqlSessions implements ServerSql {
   readonly #restapi: SqlConnection
   readonly logins: Logins
   /** Lowers the position of a standby that reports WAL which it may lack after a timeline switch. */
-  readonly #forks: Forks
+  readonly #forkGaps: Forks
   /** Finds out whether commits really wait for the standbys in `synchronous_standby_names`. */
   readonly #enforcement = new SyncEnforcement(processStat)
   /** Kills an archive command that holds up a promotion. */
@@ -130,7 +133,7 @@ export class SqlSessions implements ServerSql {
   /** The number of running attempts to open the heartbeat connection. */
   #heartbeatLogins = 0
   /** The number of background loops that make such attempts. */
-  #reopeners = 0
+  #reopenLoops = 0
   /** The observation of this cycle, until `forgetObservation`. */
   #cycleObservation: Promise<ObservationOutcome> | null = null
   /** The newest result of `observe`, for readers that must not cause a query. */
@@ -155,12 +158,12 @@ export class SqlSessions implements ServerSql {
     this.#context = { ...context, connector: this.connector }
     this.#server = server
     this.logins = new Logins(context, server)
-    this.#forks = new Forks(context)
+    this.#forkGaps = new Forks(context)
     this.heartbeat = this.#monitoringConnection('heartbeat')
     this.#restapi = this.#monitoringConnection('restapi')
     this.heartbeat.onLost(() => {
       server.suspect()
-      this.#keepHeartbeat()
+      this.#reopenInBackground()
     })
   }
 
@@ -215,7 +218,7 @@ export class SqlSessions implements ServerSql {
     return { ...userKeywords(superuser), ...this.address.superuser, dbname: database }
   }
 
-  /** Notes where the server will listen after the coming start. */
+  /** Records where the server will listen after the coming start. */
   listensAs(listening: Listening): void {
     this.#listening = listening
   }
@@ -223,10 +226,10 @@ export class SqlSessions implements ServerSql {
   /** Call this when the server begins to accept connections. It opens the heartbeat connection. */
   opened(): void {
     this.forgetObservation()
-    this.#keepHeartbeat()
+    this.#reopenInBackground()
   }
 
-  /** Notes that the postmaster was told to stop, because on a busy host postmaster.pid shows that only later. */
+  /** Records that the postmaster was told to stop, because on a busy host postmaster.pid shows that only later. */
   signalled(): void {
     this.#stopSignalledTo = this.#server.identity
   }
@@ -269,7 +272,7 @@ export class SqlSessions implements ServerSql {
     )
   }
 
-  /** Whether each attempt to connect would only leave a FATAL line in the log of the server. */
+  /** Whether the server accepts no connections yet, so that an attempt would only leave a FATAL line in its log. */
   isNotThereYet(): boolean {
     return isNotThereYet(this.#server.file(), this.#server.state)
   }
@@ -277,8 +280,8 @@ export class SqlSessions implements ServerSql {
   // -- observations
 
   async observe(signal: AbortSignal): Promise<ObservationOutcome> {
-    this.#cycleObservation ??= this.#observeNow(signal).then(async (look) => {
-      await this.#lookForLock(look, signal)
+    this.#cycleObservation ??= this.#observeWithRetry(signal).then(async (look) => {
+      await this.#updateLoginLock(look, signal)
       return this.#reportRefusal(look)
     })
     const seen = await this.#cycleObservation
@@ -294,17 +297,17 @@ export class SqlSessions implements ServerSql {
   }
 
   async look(signal: AbortSignal): Promise<ObservationOutcome> {
-    const own = await this.#lookWith(this.#restapi, 'cache', signal)
+    const own = await this.#queryStatus(this.#restapi, 'cache', signal)
     // The REST server's connection may fail for lack of a free connection slot, for example. The heartbeat connection then answers.
     if (own.kind === 'observed' || own.final || !this.heartbeat.isOpen) return own
-    return this.#lookWith(this.heartbeat, 'cache', signal)
+    return this.#queryStatus(this.heartbeat, 'cache', signal)
   }
 
   /**
    * Updates `loginLock`. The locks are read only after a timeout or a lock wait was seen, because reading them stops PostgreSQL's lock manager for a
    * moment.
    */
-  async #lookForLock(look: Look, signal: AbortSignal): Promise<void> {
+  async #updateLoginLock(look: StatusQueryResult, signal: AbortSignal): Promise<void> {
     if (look.kind !== 'observed' && look.sqlState === QUERY_CANCELLED) {
       // A server that is only slow gets no further query in this cycle, unless the last cycle has met the same.
       if (this.#suspectsCatalogLock) this.loginLock = await this.#readLock(signal)
@@ -314,7 +317,7 @@ export class SqlSessions implements ServerSql {
     if (look.kind !== 'observed') {
       // Who holds the lock is no longer known. The attempts to reopen the heartbeat connection find out whether it is still there.
       if (this.loginLock !== null) this.loginLock = this.heartbeat.isOpen ? null : UNSEEN_LOCK
-      if (this.loginLock !== null && this.#reopeners === 0) this.#keepHeartbeat()
+      if (this.loginLock !== null && this.#reopenLoops === 0) this.#reopenInBackground()
       return
     }
     if (!this.#suspectsCatalogLock && this.loginLock === null && !look.observation.activity?.waitsForRelation) return
@@ -326,7 +329,11 @@ export class SqlSessions implements ServerSql {
     return readLoginLock((await this.rows(LOGIN_LOCK, [], signal)) ?? [])
   }
 
-  async #noteUnansweredLogin(): Promise<void> {
+  /**
+   * A login has got no answer. Without the heartbeat connection no query can find the lock, so the server's processes are checked for a waiting
+   * login.
+   */
+  async #afterUnansweredLogin(): Promise<void> {
     this.#suspectsCatalogLock = true
     const waits = await this.#loginsStillWait()
     if (!this.heartbeat.isOpen) this.loginLock = waits ? UNSEEN_LOCK : null
@@ -337,7 +344,7 @@ export class SqlSessions implements ServerSql {
     return postmaster !== null && hasWaitingLogin(postmaster.pid)
   }
 
-  #reportRefusal({ isQueryRefused, ...look }: Look): ObservationOutcome {
+  #reportRefusal({ isQueryRefused, ...look }: StatusQueryResult): ObservationOutcome {
     const { log, problems } = this.#context
     const text =
       isQueryRefused && look.kind === 'unreachable'
@@ -347,15 +354,16 @@ export class SqlSessions implements ServerSql {
     return look
   }
 
-  async #observeNow(signal: AbortSignal): Promise<Look> {
+  /** Runs the cycle's status query, and repeats it once unless the failure is final. */
+  async #observeWithRetry(signal: AbortSignal): Promise<StatusQueryResult> {
     const server = this.#server
     // The observation waits for a running login check. PostgreSQL counts that session a moment before the agent counts it as its own, so in between
     // it would look like a client's.
     if (this.#loginCheck && server.role === 'primary')
       await this.#context.clock.sleep(LOGIN_WAIT_MS, this.#loginCheck.signal)
-    const first = await this.#lookWith(this.heartbeat, 'read', signal)
+    const first = await this.#queryStatus(this.heartbeat, 'read', signal)
     if (first.kind === 'observed' || first.final) return first
-    const second = await this.#lookWith(this.heartbeat, 'read', signal)
+    const second = await this.#queryStatus(this.heartbeat, 'read', signal)
     if (second.kind === 'observed' || server.state !== 'running') return second
     // A postmaster that lives but rejects connections is restarting its processes after one of them has crashed.
     if ((await this.readiness(signal)) === 'rejecting' && server.isAlive()) server.enters('starting')
@@ -375,7 +383,7 @@ export class SqlSessions implements ServerSql {
         budgetOf(this.#context.clock, OPEN_LIMIT_MS, this.#server.watchSignal),
       )
       if (failure === null) this.#ownActivity.sessions += 1
-      else if (failure.kind === 'unreachable' && failure.sqlState === undefined) await this.#noteUnansweredLogin()
+      else if (failure.kind === 'unreachable' && failure.sqlState === undefined) await this.#afterUnansweredLogin()
     } finally {
       connection.close()
       this.#loginCheck = null
@@ -390,8 +398,12 @@ export class SqlSessions implements ServerSql {
     return failure
   }
 
-  async #lookWith(connection: SqlConnection, wanted: CatalogUse, signal: AbortSignal): Promise<Look> {
-    const finalFailure = (reason: string): Look => ({ kind: 'unreachable', reason, final: true })
+  /**
+   * Runs the status query on one connection.
+   * @param wanted whether the query reads the facts in the system catalogs anew. While a catalog lock is suspected, it avoids the catalogs
+   */
+  async #queryStatus(connection: SqlConnection, wanted: CatalogUse, signal: AbortSignal): Promise<StatusQueryResult> {
+    const finalFailure = (reason: string): StatusQueryResult => ({ kind: 'unreachable', reason, final: true })
     if (!this.#server.isAlive()) return finalFailure('PostgreSQL is not running')
     if (this.#server.state === 'restarting') return finalFailure('PostgreSQL is restarting')
     if (this.isNotThereYet()) return finalFailure('PostgreSQL is starting')
@@ -406,7 +418,7 @@ export class SqlSessions implements ServerSql {
       }
     const { clock } = this.#context
     const startedAt = clock.now()
-    const budget = budgetOf(clock, LOOK_LIMIT_MS, signal)
+    const budget = budgetOf(clock, OBSERVATION_LIMIT_MS, signal)
     const failure = await this.#open(connection, budget)
     const catalogs = this.#suspectsCatalogLock || this.loginLock !== null ? 'avoid' : wanted
     const name = catalogs === 'read' ? 'matriarch_status' : `matriarch_status_${catalogs}`
@@ -421,14 +433,14 @@ export class SqlSessions implements ServerSql {
       const observation = { ...read, ...this.#catalogFacts }
       return {
         kind: 'observed',
-        observation: await this.#forks.correct(
+        observation: await this.#forkGaps.correct(
           this.#enforcement.mark(this.#walAge.mark(observation), this.#context.clock.now()),
         ),
       }
     }
     // Asking again would not help: the server is slow, or refuses the statement itself.
     const isCancelled = outcome.kind === 'error' && outcome.sqlState === QUERY_CANCELLED
-    const isLate = clock.now() - startedAt > LOOK_LIMIT_MS - 500
+    const isLate = clock.now() - startedAt > OBSERVATION_LIMIT_MS - 500
     return {
       kind: 'unreachable',
       reason: failureText(outcome),
@@ -493,10 +505,10 @@ export class SqlSessions implements ServerSql {
       return least === undefined ? [] : [{ name, least }]
     })
     const parameters = [needed.map(({ name }) => name), needed.map(({ least }) => least)]
-    const less = await this.query(LIMITS_BELOW_CONTROL_FILE, parameters, signal)
-    if (less.kind !== 'rows')
-      return this.#logFailure('Could not find out why the replay of WAL is paused', less, signal)
-    if (less.rows.length === 0) return
+    const tooLow = await this.query(LIMITS_BELOW_CONTROL_FILE, parameters, signal)
+    if (tooLow.kind !== 'rows')
+      return this.#logFailure('Could not find out why the replay of WAL is paused', tooLow, signal)
+    if (tooLow.rows.length === 0) return
     log.info(
       'WAL replay has paused because the primary has higher limits. The agent resumes it, so that the server exits and restarts with them',
     )
@@ -603,13 +615,14 @@ export class SqlSessions implements ServerSql {
   }
 
   /** Retries in the background until the heartbeat connection is open, for as long as the server runs. */
-  #keepHeartbeat(): void {
-    this.#reopeners += 1
+  #reopenInBackground(): void {
+    this.#reopenLoops += 1
     void this.#reopen()
       .catch((error: unknown) => this.#context.log.error('The heartbeat connection cannot be kept open', error))
-      .finally(() => (this.#reopeners -= 1))
+      .finally(() => (this.#reopenLoops -= 1))
   }
 
+  /** While logins wait for a lock, most rounds only check whether they still do, because each attempt would take a connection slot. */
   async #reopen(): Promise<void> {
     const { clock, log } = this.#context
     const { watchSignal } = this.#server
@@ -628,7 +641,7 @@ export class SqlSessions implements ServerSql {
       )
       if (failure === null) return
       if (this.loginLock !== null || (failure.kind === 'unreachable' && failure.sqlState === undefined))
-        await this.#noteUnansweredLogin()
+        await this.#afterUnansweredLogin()
       const reason = failure.kind === 'rows' ? '' : failureText(failure)
       if (reason !== lastLogged && isWanted()) log.warning(`The heartbeat connection to postgres failed: ${reason}`)
       lastLogged = reason

@@ -22,7 +22,7 @@ const RESERVE_BYTES = 256 * 1024 ** 2
 
 export interface WalFiles {
   readonly path: string
-  readonly segmentBytes: number
+  readonly segmentBytes: readNumber
   /** The most valuable segments come first. */
   readonly segments: readonly string[]
   readonly historyFiles: readonly string[]
@@ -32,7 +32,10 @@ export interface WalFiles {
  * How many bytes of WAL may be saved, and what sets that limit.
  * The rejoin needs room too, so a save takes at most half of the free space and leaves 256 MB.
  */
-export function saveLimit(maxBytes: number, freeBytes: number): { readonly bytes: number; readonly reason: string } {
+export function saveLimit(
+  maxBytes: readNumber,
+  freeBytes: readNumber,
+): { readonly bytes: readNumber; readonly reason: string } {
   const spare = Math.max(0, Math.min(freeBytes / 2, freeBytes - RESERVE_BYTES))
   return spare < maxBytes
     ? { bytes: spare, reason: `the disk of diverged_wal.dir has only ${bytesText(freeBytes)} free` }
@@ -47,12 +50,12 @@ export class SavedWal {
   readonly #context: Pick<Context, 'config' | 'clock' | 'log' | 'settings'>
   #onDisk: readonly DivergedWal[] = []
   /** Reports that could not be written, by their directory. They are shown as long as this agent runs. */
-  readonly #unwritten = new Map<string, DivergedWal>()
+  readonly #unwrittenReports = new Map<string, DivergedWal>()
   /** The directory that was read last. */
   #readFrom: string | null = null
   #isRefreshing = false
   /** Counts the reads: a slow one must not overwrite the result of a later one. */
-  #reads = 0
+  #readCount = 0
   /** The directory of the running save. Until the save ends, its report says that it was interrupted, in case the agent dies. */
   #saving: string | null = null
   /** The error of the last refresh is kept so that it is logged only once. */
@@ -62,12 +65,12 @@ export class SavedWal {
     this.#context = context
   }
 
-  /** Reads no disk. The newest report comes first. */
+  /** The reports of all saves that have not expired, the newest first. They come from memory. */
   get reports(): readonly DivergedWal[] {
     const written = this.#onDisk.filter(
-      ({ directory }) => directory !== this.#saving && !this.#unwritten.has(directory),
+      ({ directory }) => directory !== this.#saving && !this.#unwrittenReports.has(directory),
     )
-    return [...written, ...this.#unwritten.values()]
+    return [...written, ...this.#unwrittenReports.values()]
       .filter((report) => !this.#isExpired(report))
       .sort((a, b) => b.found_at - a.found_at)
   }
@@ -79,7 +82,7 @@ export class SavedWal {
     if (this.#isRefreshing || this.#saving !== null || isKnownEmpty) return
     this.#isRefreshing = true
     try {
-      for (const report of await this.#read()) {
+      for (const report of await this.#readReports()) {
         if (!this.#isExpired(report) || this.#context.settings().paused) continue
         await rm(report.directory, { recursive: true, force: true })
         log.info(`Removed ${report.directory}: it is older than diverged_wal.retention_days`)
@@ -93,7 +96,10 @@ export class SavedWal {
     }
   }
 
-  /** Never fails, and ends in time even if the disk hangs. @returns the report with what became of the files */
+  /**
+   * Copies the diverged WAL into a directory of its own, and writes its report. It never rejects, and ends in time even if the disk hangs.
+   * @returns the report, with the number of saved bytes and any error
+   */
   async save(found: DivergedWal, files: WalFiles, signal: AbortSignal): Promise<DivergedWal> {
     const { clock } = this.#context
     let latest = found
@@ -107,10 +113,10 @@ export class SavedWal {
         })
         return Promise.race([work, late])
       })
-      this.#unwritten.delete(found.directory)
+      this.#unwrittenReports.delete(found.directory)
     } catch (error) {
       latest = { ...latest, save_error: errorText(error) }
-      this.#unwritten.set(found.directory, abridged(latest))
+      this.#unwrittenReports.set(found.directory, abridged(latest))
     }
     this.#saving = null
     return latest
@@ -146,13 +152,13 @@ export class SavedWal {
     }
     onProgress(report)
     await writeReport(report)
-    await this.#read()
+    await this.#readReports()
   }
 
   /** Deletes the WAL of older saves, the oldest first, to stay within `diverged_wal.max_size`. Their reports stay. */
-  async #makeRoom(directory: string, bytes: number): Promise<void> {
+  async #makeRoom(directory: string, bytes: readNumber): Promise<void> {
     const { config, log } = this.#context
-    const others = (await this.#read()).filter((one) => one.directory !== directory && one.saved_bytes > 0)
+    const others = (await this.#readReports()).filter((one) => one.directory !== directory && one.saved_bytes > 0)
     let total = bytes
     for (const older of others.sort((a, b) => b.found_at - a.found_at)) {
       total += older.saved_bytes
@@ -165,10 +171,10 @@ export class SavedWal {
     }
   }
 
-  async #read(): Promise<readonly DivergedWal[]> {
+  async #readReports(): Promise<readonly DivergedWal[]> {
     const { dir } = this.#context.config().divergedWal
-    this.#reads += 1
-    const number = this.#reads
+    this.#readCount += 1
+    const readNumber = this.#readCount
     const names = await readdir(dir).catch((error: unknown) => {
       if (errorCode(error) === 'ENOENT') return []
       throw error
@@ -178,7 +184,7 @@ export class SavedWal {
       const report = await readReport(join(dir, name)).catch(() => null)
       if (report) reports.push(report)
     }
-    if (number !== this.#reads) return reports
+    if (readNumber !== this.#readCount) return reports
     this.#readFrom = dir
     this.#onDisk = reports.map((report) => abridged(report))
     return reports

@@ -5,11 +5,12 @@ import type { LifecycleParts } from './start.ts'
 
 /** The longest wait. It allows for a restart of the leader, after which a standby reconnects within `wal_retrieve_retry_interval` (5 s). */
 const LIMIT_MS = 8000
-const LOOK_MS = 250
+const POLL_MS = 250
 
 /**
- * Before a standby restarts for a lowered setting such as `max_connections`, this waits briefly until it has replayed the leader's lower
- * value. Otherwise it would have to start with the old value again, and would need another restart.
+ * A hot standby needs at least the primary's value of settings such as `max_connections`, which its control file records as minima. Before a standby
+ * restarts for a lowered one, this waits briefly until it has replayed the leader's lower value. Otherwise it would have to start with the old value
+ * again, and would need another restart.
  * @param pending what the restart is for
  */
 export async function awaitLoweredMinima(
@@ -35,6 +36,6 @@ export async function awaitLoweredMinima(
       )
       return
     }
-    await clock.sleep(LOOK_MS, signal)
+    await clock.sleep(POLL_MS, signal)
   }
 }

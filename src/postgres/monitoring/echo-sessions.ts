@@ -27,7 +27,7 @@ const SERVER_KEEPALIVES = '-c tcp_keepalives_idle=20 -c tcp_keepalives_interval=
  * The `mark` changes with each statement of the session. It is NULL without `track_activities`, and if a pooler has given the backend to another
  * client.
  */
-const LOOK = `SELECT CASE WHEN application_name = $2 THEN extract(epoch FROM state_change)::text END AS mark
+const ACTIVITY_QUERY = `SELECT CASE WHEN application_name = $2 THEN extract(epoch FROM state_change)::text END AS mark
   FROM pg_catalog.pg_stat_get_activity($1)`
 const TERMINATE = `SELECT pg_catalog.pg_terminate_backend(pid) FROM pg_catalog.pg_stat_get_activity($1) WHERE application_name = $2`
 
@@ -48,7 +48,10 @@ export class GuardSessions {
     this.#sql = sql
   }
 
-  /** Every member must already admit the rewind user, so this logs in as that user. A replication login would take a WAL sender. */
+  /**
+   * On the primary: opens the guard's session to a standby, or returns why that failed. It logs in as the rewind user, whom every member must already
+   * admit. A replication login would take a WAL sender.
+   */
   async logIn(member: Member): Promise<Psql | string> {
     const config = this.#context.config()
     const keywords = upstreamKeywords({ kind: 'member', member }, rewindUser(config), config)
@@ -63,9 +66,10 @@ export class GuardSessions {
       .catch(errorText)
   }
 
+  /** On a standby: reads whether the guard's session still exists, and a `mark` that changes with each echo. */
   async look({ pid, name }: EchoSession, signal: AbortSignal): Promise<EchoLook> {
     if (hasEnded(pid)) return { kind: 'gone' }
-    const outcome = await this.#sql.query(LOOK, [pid, name], signal)
+    const outcome = await this.#sql.query(ACTIVITY_QUERY, [pid, name], signal)
     if (outcome.kind !== 'rows') return { kind: 'unknown' }
     const [row] = outcome.rows
     if (!row) return { kind: 'gone' }
@@ -83,11 +87,11 @@ export class GuardSessions {
     const psql = spawn(commands.path('psql'), args, { detached: true, env: childEnvironment(process.env, env) })
     psql.unref()
     raiseAutogroup(psql.pid)
-    let said = ''
+    let errorOutput = ''
     const firstLine = new Promise<number | string>((resolve) => {
       psql.on('error', (error) => resolve(errorText(error)))
-      psql.on('close', (code, signal) => resolve(said || `psql ended with ${signal ?? code}`))
-      psql.stderr.on('data', (text) => (said = `${said}${text}`.slice(0, REASON_MAX)))
+      psql.on('close', (code, signal) => resolve(errorOutput || `psql ended with ${signal ?? code}`))
+      psql.stderr.on('data', (text) => (errorOutput = `${errorOutput}${text}`.slice(0, REASON_MAX)))
       psql.stdout.once('data', (line) =>
         resolve(/^[1-9]\d*\n$/.test(String(line)) ? Number(line) : `psql printed ${line}`),
       )
@@ -100,7 +104,7 @@ export class GuardSessions {
   }
 }
 
-/** This also works while the server is down. */
+/** Whether the session's backend process is gone. This needs no query, so it also works while the server is down. */
 function hasEnded(pid: number): boolean {
   try {
     return !process.kill(pid, 0)

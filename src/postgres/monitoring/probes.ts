@@ -33,9 +33,9 @@ import { ArchiveError } from './archive-error.ts'
 
 /** The file that the disk probe writes. pg_basebackup leaves out files with this prefix. pg_rewind and WAL-G may copy it, which does no harm. */
 const PROBE_FILE = 'pgsql_tmp.matriarch_probe'
-/** This is also the time limit of the agent's logins. */
+/** A test connection fails after this time, which is also the time limit of the agent's logins. */
 const CONNECTION_LIMIT_MS = 3000
-/** A lookup that three silent name servers delay ends within this time. */
+/** How long a failed test connection still waits for a late answer. This covers a DNS lookup that three silent name servers delay. */
 const LATE_ANSWER_LIMIT_MS = 60_000
 const SETTING_LIMIT_MS = 30_000
 /** If the postmaster has been silent for this long, the agent opens no new session, because that would only use up its time limit. */
@@ -86,7 +86,10 @@ export class LocalProbes implements ServerProbes {
     )
   }
 
-  /** Whether test connections to the present server have gone unanswered for `SKIP_LOGIN_AFTER_MS`. It also begins the next one, so that a recovery shows. */
+  /**
+   * Whether test connections to the current server have gone unanswered for `SKIP_LOGIN_AFTER_MS`. While they fail, this also starts the next test
+   * connection, so that the agent notices when the server answers again.
+   */
   isPostmasterSilent(): boolean {
     // `openSince` is when the present series of failed or unanswered attempts began.
     const { openSince } = this.#connection.state
@@ -153,6 +156,7 @@ export class LocalProbes implements ServerProbes {
 
   readonly accepts = accepts
 
+  /** Whether the PostgreSQL server at `connUrl` gives any answer to a connection attempt. Returns `null` if the URL names no host. */
   async reaches(connUrl: string, budget: Budget): Promise<boolean | null> {
     const url = URL.canParse(connUrl) ? new URL(connUrl) : null
     if (!url?.hostname) return null
@@ -182,8 +186,8 @@ export async function probeDisk(
 }
 
 /**
- * Fails after a short time, so that the next attempt can show a recovery. The connection stays open for longer, because only its late answer
- * tells a slow server from one that hangs.
+ * Tests whether the postmaster answers a new connection. The test fails after a short time, so that the next one can show a recovery. Its socket
+ * stays open for longer, because only a late answer (`onLateAnswer`) distinguishes a slow server from one that hangs.
  */
 export function probeConnection(
   clock: Clock,

@@ -110,14 +110,14 @@ export async function readySegments(wal: string): Promise<readonly string[]> {
 /**
  * Does the work of PostgreSQL's archiver for a server that has none: the new primary may recycle its own copies without having
  * archived them. Invariant: no segment is offered while an older one waits, because PITR cannot pass a gap.
- * @param goesOn asked before each segment
+ * @param shouldContinue asked before each segment
  * @param snapshots required unless the server stays stopped meanwhile
  * @returns `false`: a segment still waits
  */
 export async function archiveReadySegments(
   context: ArchiveContext,
   signal: AbortSignal,
-  goesOn: () => boolean = () => true,
+  shouldContinue: () => boolean = () => true,
   snapshots?: Snapshots,
 ): Promise<boolean> {
   const { config, log } = context
@@ -126,7 +126,7 @@ export async function archiveReadySegments(
   const command = queue.length > 0 ? await archiveCommand(context, signal) : null
   if (command === null) return true
   for (const name of queue) {
-    if (signal.aborted || !goesOn()) return false
+    if (signal.aborted || !shouldContinue()) return false
     // A crash can leave the `.ready` file of a recycled segment behind.
     if (!(await exists(join(wal, name)))) continue
     const refusal = await (snapshots

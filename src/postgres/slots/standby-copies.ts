@@ -28,12 +28,16 @@ const NO_FEEDBACK =
 
 /**
  * Keeps copies of the primary's logical slots on a standby, so that they survive a failover. A new copy is `unverified`, because the primary may
- * already have vacuumed catalog rows that it needs. It is `ready` once its `catalog_xmin` rules that out (readiness.ts).
+ * already have vacuumed catalog rows that it needs. It is `ready` once its `catalog_xmin` rules that out (readiness.ts). An `original` is the
+ * primary's slot of which a copy was made.
+ *
+ * `copyable` picks the missing slots that can be copied now, `copy` installs them with a restart of the standby, and `verify` tracks their readiness
+ * in each cycle.
  */
 export class StandbyCopies {
   readonly advance: LogicalAdvance
   readonly #parts: CopiesParts
-  readonly #pauses = new CopyPauses()
+  readonly #backoffs = new CopyPauses()
   /** The readiness of the copies of the last cycle. Any other copy may be unsafe, since it may be from an earlier agent or from before a crash. */
   #readiness = new Map<string, Readiness>()
   #lastLogged: string | null = null
@@ -61,7 +65,10 @@ export class StandbyCopies {
       this.#parts.log.warning(`These logical slots are not known to be ready for this promotion: ${printNames(unsafe)}`)
   }
 
-  /** @param copies the usable slots that the agent, not PostgreSQL, looks after */
+  /**
+   * Updates the readiness of the copies, and returns it for the member key.
+   * @param copies the usable logical slots that the agent has copied, not those that PostgreSQL synchronizes by itself
+   */
   async verify(situation: SlotSituation, copies: readonly SlotFact[], signal: AbortSignal): Promise<SlotStates> {
     const names = copies.map(({ name }) => name)
     this.#readiness = new Map(names.map((name) => [name, this.#readiness.get(name) ?? { goal: null }]))
@@ -69,7 +76,7 @@ export class StandbyCopies {
     await this.#updateReadiness(situation, copies, signal)
     const unsafe = names.filter((name) => readiness.get(name) !== 'ready')
     const now = this.#parts.clock.now()
-    for (const name of names) if (!unsafe.includes(name)) this.#pauses.ready(name, now)
+    for (const name of names) if (!unsafe.includes(name)) this.#backoffs.ready(name, now)
     const state = (name: string): SlotState => (unsafe.includes(name) ? 'unverified' : 'ready')
     return Object.fromEntries(names.map((name) => [name, state(name)]))
   }
@@ -80,6 +87,8 @@ export class StandbyCopies {
     const needsVerifying = ({ name }: SlotFact): boolean =>
       this.#unverified.includes(name) && !isInterrupted(ofSlot(view.status.logicalSlots, name))
     if (!copies.some(needsVerifying) || !leader || leader.name === self) return
+    // On the primary, this physical slot retains catalog rows for this standby. With cascading it is the slot of the upstream standby that streams
+    // from the primary.
     const physicalName = slotName(topOfChain(situation))
     const originals = await readOriginals(this.#parts, leader, [physicalName, ...this.#unverified], version, signal)
     if (!originals) return
@@ -123,7 +132,7 @@ export class StandbyCopies {
     const { clock, log } = this.#parts
     this.#segmentBytes = seen.archiver?.segmentBytes ?? DEFAULT_SEGMENT_BYTES
     this.#loggedAsWaiting = new Set(missing.filter((name) => this.#loggedAsWaiting.has(name)))
-    const due = missing.filter((name) => !this.#pauses.isPaused(name, clock.now())).sort()
+    const due = missing.filter((name) => !this.#backoffs.isPaused(name, clock.now())).sort()
     const leader = leaderMember(view)
     if (due.length === 0 || !leader || leader.name === self) return []
     const originals = await readOriginals(this.#parts, leader, due, version, signal)
@@ -142,9 +151,10 @@ export class StandbyCopies {
   async copy(wanted: readonly LogicalSlot[], leader: Member, signal: AbortSignal): Promise<boolean> {
     const { clock, log, sql } = this.#parts
     const wal = this.#olderWal()
+    // An attempt that gets as far as the restartpoint is costly, and lengthens the backoff before the next one.
     let wasCostly = false
     try {
-      let copies = await this.#read(wanted, leader, signal)
+      let copies = await this.#readCopies(wanted, leader, signal)
       const from = Math.min(...copies.map(({ original }) => original.restartLsn ?? Number.POSITIVE_INFINITY))
       wasCostly = copies.length > 0
       // A restartpoint is forced, so that old WAL is removed now and not during the stop, after the missing range has been determined.
@@ -154,7 +164,7 @@ export class StandbyCopies {
         await this.#fetch(wal, { from, to }, leader, signal)
         // The slots are read again, because they may have moved during the fetch, and the primary keeps catalog rows only for their present
         // position.
-        copies = await this.#read(wanted, leader, signal)
+        copies = await this.#readCopies(wanted, leader, signal)
       }
       return copies.length > 0 && (await this.#install(copies, wal, signal))
     } catch (error) {
@@ -162,12 +172,12 @@ export class StandbyCopies {
         log.error(`The logical slots of ${leader.name} could not be copied to this standby: ${errorText(error)}`)
       return false
     } finally {
-      for (const { name } of wanted) this.#pauses.tried(name, clock.now(), wasCostly)
+      for (const { name } of wanted) this.#backoffs.tried(name, clock.now(), wasCostly)
       await wal.discard()
     }
   }
 
-  async #read(wanted: readonly LogicalSlot[], leader: Member, signal: AbortSignal): Promise<readonly SlotCopy[]> {
+  async #readCopies(wanted: readonly LogicalSlot[], leader: Member, signal: AbortSignal): Promise<readonly SlotCopy[]> {
     const copies = await readSlots(this.#parts, leader, wanted, this.#parts.sql.serverVersion, signal)
     return copies.length > 0 && (await this.#hasReplayed(copies, signal)) ? copies : []
   }

@@ -36,8 +36,8 @@ import { readSpace } from '../wal-space/wal-disk.ts'
 
 /** The headroom is for the first segments that the server writes. */
 const HEADROOM_BYTES = 64 * 2 ** 20
-const STATUS = 'archive_status'
-const PLACE = /^pg_wal-[0-9a-f]{8}$/
+const ARCHIVE_STATUS = 'archive_status'
+const WAL_DIRECTORY_NAME = /^pg_wal-[0-9a-f]{8}$/
 
 /** `link` (pg_wal.next) points to the copy while that is made, and is then renamed to `wal` (pg_wal). The old pg_wal becomes `original`. */
 function pathsIn(dataDir: string): Readonly<Record<'wal' | 'link' | 'original', string>> {
@@ -46,7 +46,8 @@ function pathsIn(dataDir: string): Readonly<Record<'wal' | 'link' | 'original', 
 }
 
 /**
- * Before each start. No process of the server may run. A move that fails is reported, and the server starts with its WAL where it is.
+ * Moves `pg_wal` into `wal_dir` if it is not there yet. It is called before each start, while no process of the server runs. A move that fails is
+ * reported, and the server starts with its WAL where it is.
  * @throws when the server must not start
  */
 export async function placeWal(
@@ -58,7 +59,7 @@ export async function placeWal(
   const { wal } = pathsIn(dataDir)
   let obstacle: string | null = null
   if (walDir !== null && (await lstat(wal)).isSymbolicLink()) {
-    const real = await presentWal(dataDir)
+    const real = await requireWalBehindLink(dataDir)
     const isThere = isInside(real, await realpath(walDir).catch(() => walDir))
     if (!isThere) obstacle = `it is a link to ${real}. A new copy of this member has it in the right place`
   } else if (walDir !== null) {
@@ -75,10 +76,10 @@ export async function placeWal(
  * @returns where the link leads
  * @throws when there is no WAL
  */
-async function presentWal(dataDir: string): Promise<string> {
+async function requireWalBehindLink(dataDir: string): Promise<string> {
   const { wal } = pathsIn(dataDir)
   const names = await entriesOf(wal)
-  const isRestored = names.includes(STATUS) && (await exists(join(dataDir, 'backup_label')))
+  const isRestored = names.includes(ARCHIVE_STATUS) && (await exists(join(dataDir, 'backup_label')))
   if (isRestored || names.some((name) => SEGMENT_NAME.test(name))) return realpath(wal)
   throw new Error(
     `its WAL in ${await readlink(wal)} is missing. Mount this member's own WAL volume. If it is lost, reinitialize this member once another one leads`,
@@ -92,7 +93,7 @@ async function presentWal(dataDir: string): Promise<string> {
 export async function newWalPlace(dataDir: string, walDir: string, log: Context['log']): Promise<string> {
   const [data, volume] = await Promise.all([realpath(dataDir).catch(() => dataDir), realpath(walDir)])
   if (volume === data || isInside(volume, data)) throw new Error('that is within the data directory')
-  for (const name of (await readdir(walDir)).filter((one) => PLACE.test(one)))
+  for (const name of (await readdir(walDir)).filter((one) => WAL_DIRECTORY_NAME.test(one)))
     await rmdir(join(walDir, name)).catch(() =>
       log.warning(
         `${join(walDir, name)} holds the WAL of another data directory, and stays. Delete it when those data are gone for good`,
@@ -141,7 +142,7 @@ async function copyToDisk(from: string, to: string, mode: number, signal: AbortS
   await syncDirectory(to)
 }
 
-/** Undoes a move that was cut off, or finishes one whose link is in place. Comes before anything reads `pg_wal`. */
+/** Undoes an interrupted move, or finishes one whose link is in place. It must run before anything reads `pg_wal`. */
 export async function settleWalMove(dataDir: string): Promise<void> {
   const { wal, link, original } = pathsIn(dataDir)
   if (await exists(original)) {
@@ -152,7 +153,7 @@ export async function settleWalMove(dataDir: string): Promise<void> {
     else if (!found.isSymbolicLink())
       throw new Error(`both ${wal} and ${original} are directories: find out which one has the WAL`)
     // If the copy is missing, the remains of the original are the only WAL, and must stay.
-    else if (await exists(join(wal, STATUS))) await rm(original, { recursive: true })
+    else if (await exists(join(wal, ARCHIVE_STATUS))) await rm(original, { recursive: true })
     await syncDirectory(dataDir)
   }
   const copy = await readlink(link).catch(() => null)

@@ -8,9 +8,11 @@ interface MembershipEntry {
 }
 
 /**
- * The log of one member as far as it is in memory: everything after the last compaction. Invariants: entries are
- * contiguous from `firstIndex`; `snapshot.index` >= `firstIndex` - 1; applied <= committed <= `lastIndex`; the disk
- * agrees with this log up to `saved`.
+ * The in-memory Raft log of one member, which is everything after the last compaction. It also tracks the membership that each entry puts in force,
+ * and which entries still have to be written to disk (`beginSave`, `endSave`).
+ *
+ * Invariants: entries are contiguous from `firstIndex`; `snapshot.index` >= `firstIndex` - 1; applied <= committed <= `lastIndex`; the disk agrees
+ * with this log up to `saved`.
  */
 export class RaftLog {
   #snapshot: Snapshot | null
@@ -19,6 +21,7 @@ export class RaftLog {
   /** Index and term of the entry before the first one in memory. */
   #base: { readonly index: number; readonly term: number }
   #memberships: MembershipEntry[]
+  /** The index up to which the disk agrees with this log. */
   #saved: number
   /** What `#saved` will be when the write that is under way has been synced. */
   #saving: number

@@ -1,3 +1,7 @@
+/*
+ * The types of the pure core of the built-in Raft: log entries, messages, and what the core exchanges with its disk and its state machine. The core
+ * has no clock, and counts time in ticks.
+ */
 import type { Brand } from '../../cluster/brand.ts'
 
 /** Identifies a member. The core treats it as opaque, and compares it only for equality. */
@@ -91,7 +95,7 @@ export interface Write {
   readonly hardState: HardState | null
 }
 
-/** What a flush hands to the state machine, which must process the three fields in this order. */
+/** What the core has to pass on to the state machine, which must process the three fields in this order. */
 export interface Learned {
   readonly snapshot: Snapshot | null
   readonly committed: readonly Entry[]

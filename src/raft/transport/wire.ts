@@ -1,3 +1,7 @@
+/*
+ * The JSON format of the packets that members of the built-in Raft group exchange. Parsing checks every field, because the input comes from the
+ * network.
+ */
 import { isCount, isObject, type Json, type JsonObject, parseJson } from '../../cluster/text/json.ts'
 import {
   type Body,
@@ -73,33 +77,37 @@ function parseBody(json: JsonObject): Body | null {
   if (typeof kind !== 'string') return null
   switch (kind) {
     case 'pre-vote':
-      return hasCounts(json, 'lastIndex', 'lastTerm') ? (json as Body) : null
+      return hasWholeNumbers(json, 'lastIndex', 'lastTerm') ? (json as Body) : null
     case 'vote':
-      return hasCounts(json, 'lastIndex', 'lastTerm') && typeof json['transfer'] === 'boolean' ? (json as Body) : null
+      return hasWholeNumbers(json, 'lastIndex', 'lastTerm') && typeof json['transfer'] === 'boolean'
+        ? (json as Body)
+        : null
     case 'pre-vote-answer':
     case 'vote-answer':
       return typeof json['granted'] === 'boolean' ? (json as Body) : null
     case 'append': {
-      if (!hasCounts(json, 'prevIndex', 'prevTerm', 'commit') || !Array.isArray(json['entries'])) return null
+      if (!hasWholeNumbers(json, 'prevIndex', 'prevTerm', 'commit') || !Array.isArray(json['entries'])) return null
       const entries = (json['entries'] as readonly Json[]).map(parseEntry)
       return entries.includes(null) || !areInOrder(entries as Entry[], json['prevIndex'] as number)
         ? null
         : ({ ...json, entries } as unknown as Body)
     }
     case 'append-accepted':
-      return hasCounts(json, 'index') ? (json as Body) : null
+      return hasWholeNumbers(json, 'index') ? (json as Body) : null
     case 'append-rejected':
-      return hasCounts(json, 'index', 'hint', 'hintTerm') ? (json as Body) : null
+      return hasWholeNumbers(json, 'index', 'hint', 'hintTerm') ? (json as Body) : null
     case 'heartbeat':
-      return hasCounts(json, 'commit', 'round') ? (json as Body) : null
+      return hasWholeNumbers(json, 'commit', 'round') ? (json as Body) : null
     case 'heartbeat-answer':
-      return hasCounts(json, 'round') ? (json as Body) : null
+      return hasWholeNumbers(json, 'round') ? (json as Body) : null
     case 'campaign-now':
       return { kind }
     case 'read-index':
-      return hasCounts(json, 'read') ? (json as Body) : null
+      return hasWholeNumbers(json, 'read') ? (json as Body) : null
     case 'read-index-answer':
-      return hasCounts(json, 'read') && (json['index'] === null || hasCounts(json, 'index')) ? (json as Body) : null
+      return hasWholeNumbers(json, 'read') && (json['index'] === null || hasWholeNumbers(json, 'index'))
+        ? (json as Body)
+        : null
     case 'snapshot': {
       const snapshot = parseSnapshot(json['snapshot'])
       return snapshot && { kind, snapshot }
@@ -110,7 +118,7 @@ function parseBody(json: JsonObject): Body | null {
 }
 
 function parseEntry(json: Json): Entry | null {
-  if (!isObject(json) || !hasCounts(json, 'index', 'term') || !isObject(json['body'])) return null
+  if (!isObject(json) || !hasWholeNumbers(json, 'index', 'term') || !isObject(json['body'])) return null
   const body = parseEntryBody(json['body'])
   return body && { index: json['index'] as number, term: json['term'] as number, body }
 }
@@ -136,7 +144,7 @@ function parseIds(json: Json | undefined): NodeId[] | null {
 }
 
 function parseSnapshot(json: Json | undefined): Snapshot | null {
-  if (!isObject(json) || !hasCounts(json, 'index', 'term') || typeof json['data'] !== 'string') return null
+  if (!isObject(json) || !hasWholeNumbers(json, 'index', 'term') || typeof json['data'] !== 'string') return null
   const membership = parseMembership(json['membership'])
   return membership && { index: json['index'] as number, term: json['term'] as number, membership, data: json['data'] }
 }
@@ -145,6 +153,6 @@ function areInOrder(entries: readonly Entry[], prevIndex: number): boolean {
   return entries.every(({ index }, i) => index === prevIndex + 1 + i)
 }
 
-function hasCounts(json: JsonObject, ...keys: readonly string[]): boolean {
+function hasWholeNumbers(json: JsonObject, ...keys: readonly string[]): boolean {
   return keys.every((key) => isCount(json[key]))
 }

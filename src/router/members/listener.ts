@@ -43,14 +43,15 @@ const FAILING_WAIT_S = 2
 /** An answer may take this much longer than the poll's wait. */
 const GRACE_MS = 3000
 const CONNECT_MS = 1000
-const AGAIN_MS = 50
-const AGAIN_MAX_MS = 1000
+const RETRY_MS = 50
+const RETRY_MAX_MS = 1000
 const ANSWER_LIMIT_MS = 1000
 const BODY_MAX = 256 * 1024
 
 /**
- * Long-polls one member's `GET /routing` for the state of its server (its `picture`), until the signal aborts. It also posts the router's replies to
- * that member. A member that runs Patroni has no such route, and is polled by `PatroniMember` instead.
+ * The router's connection to one member. It long-polls that member's `GET /routing` for the state of its server (its `picture`), until the signal
+ * aborts, and keeps the result in `seen`. It also posts the router's replies to that member. A member that runs Patroni has no such route, and is
+ * polled by `PatroniMember` instead.
  */
 export class MemberListener {
   readonly #parts: ListenerParts
@@ -59,7 +60,7 @@ export class MemberListener {
   #seen: MemberSeen = { picture: null, isHeard: false, isTried: false, refuses: false }
   #lastError = ''
   /** Each refusal of the password moves on to the next authorization. */
-  #refusals = 0
+  #passwordRefusals = 0
 
   /** @param url any URL of the member's REST server */
   constructor(url: string, parts: ListenerParts) {
@@ -74,13 +75,13 @@ export class MemberListener {
 
   async run(signal: AbortSignal): Promise<void> {
     const { clock } = this.#parts
-    let pauseMs = AGAIN_MS
+    let pauseMs = RETRY_MS
     while (!signal.aborted) {
       const answer = await this.#poll(signal)
       if (signal.aborted) return
-      const picture = this.#read(answer)
+      const picture = this.#parseAnswer(answer)
       if (picture) {
-        pauseMs = AGAIN_MS
+        pauseMs = RETRY_MS
         this.#logChange('')
         this.#acceptPicture(picture)
         continue
@@ -92,11 +93,11 @@ export class MemberListener {
       }
       // The member or its proxy closed a keep-alive connection, which says nothing about the member's health.
       if (answer.kind === 'failed' && answer.stale) continue
-      if (answer.kind === 'response' && answer.status === 401) this.#refusals += 1
+      if (answer.kind === 'response' && answer.status === 401) this.#passwordRefusals += 1
       this.#logChange(answer.kind === 'failed' ? failureText(this.#url, answer) : refusalText(answer))
       await this.#afterFailure(answer, signal)
       await clock.sleep(pauseMs, signal)
-      pauseMs = Math.min(pauseMs * 1.5, AGAIN_MAX_MS)
+      pauseMs = Math.min(pauseMs * 1.5, RETRY_MAX_MS)
     }
   }
 
@@ -110,7 +111,7 @@ export class MemberListener {
     if (signal.aborted) return
     if (picture) return this.#acceptPicture(picture)
     this.#set({ ...this.#seen, isHeard: false, isTried: true })
-    await this.#probe(signal)
+    await this.#probePostgres(signal)
   }
 
   async #askWithoutCredentials(signal: AbortSignal): Promise<RoutingPicture | null> {
@@ -119,7 +120,7 @@ export class MemberListener {
       { method: 'GET', url: new URL('/routing-status', this.#url) },
       { deadline: later(clock.now(), GRACE_MS), connectMs: CONNECT_MS, signal, maxBodyBytes: BODY_MAX },
     )
-    return this.#read(answer)
+    return this.#parseAnswer(answer)
   }
 
   /** Tells the member in a separate request that this router is leaving, because the router may exit before the open long poll ends. */
@@ -160,6 +161,7 @@ export class MemberListener {
     if (sent.kind === 'failed') log.warning(`${this.#url} did not hear that ${news}: ${sent.reason}`)
   }
 
+  /** With `since`, the member answers only when its state differs from that sequence number, or after `wait` seconds. */
   #poll(signal: AbortSignal, waits = true): Promise<HttpResponse | HttpFailure> {
     const { clock, http, router, scope } = this.#parts
     const { picture, isHeard } = this.#seen
@@ -178,11 +180,11 @@ export class MemberListener {
 
   #headers(): Readonly<Record<string, string>> {
     const { authorizations } = this.#parts
-    const authorization = authorizations[this.#refusals % authorizations.length]
+    const authorization = authorizations[this.#passwordRefusals % authorizations.length]
     return authorization === undefined ? {} : { authorization }
   }
 
-  #read(answer: HttpResponse | HttpFailure): RoutingPicture | null {
+  #parseAnswer(answer: HttpResponse | HttpFailure): RoutingPicture | null {
     if (answer.kind !== 'response' || answer.status !== 200) return null
     const picture = parseRoutingPicture(parseJson(answer.body))
     const { scope } = this.#parts
@@ -190,7 +192,7 @@ export class MemberListener {
   }
 
   /** Probes PostgreSQL itself, because a lost agent may have left its server running, and then clients must not be disturbed. */
-  async #probe(signal: AbortSignal): Promise<void> {
+  async #probePostgres(signal: AbortSignal): Promise<void> {
     const { picture } = this.#seen
     if (picture?.server !== 'writable') return
     this.#set({ ...this.#seen, refuses: await refusesConnections(picture, this.#parts.clock, signal) })
@@ -205,12 +207,12 @@ export class MemberListener {
     this.#parts.onNews()
   }
 
-  #logChange(complaint: string): void {
-    if (complaint === this.#lastError) return
-    this.#lastError = complaint
+  #logChange(error: string): void {
+    if (error === this.#lastError) return
+    this.#lastError = error
     const { log } = this.#parts
-    if (complaint === '') log.info(`${this.#url} answers`)
-    else log.warning(`${this.#url}: ${complaint}`)
+    if (error === '') log.info(`${this.#url} answers`)
+    else log.warning(`${this.#url}: ${error}`)
   }
 }
 

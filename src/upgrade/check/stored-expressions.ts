@@ -2,33 +2,38 @@ import type { PathFunction } from '../core/facts.ts'
 import type { Server } from '../server.ts'
 
 // In a logical upgrade, the subscriber evaluates the expressions of indexes, constraints, partition keys and generated columns again, and may get
-// another result than the publisher.
+// another result than the publisher. These catalog queries find the two causes for `upgrade check`: functions that depend on `search_path`, which is
+// empty in a subscription's worker, and functions whose results change between major versions. An OID from 16384 on is a user's object.
 
 const OUTSIDE_CATALOG = `(SELECT oid FROM pg_namespace WHERE nspname !~ '^pg_' AND nspname <> 'information_schema')`
 
 /** Selects the words in the body of the function with the SQL alias `own`. Only the text of the body shows which objects such a function uses. */
-const WORDS = `(SELECT coalesce(part[2], lower(part[3])) AS word, coalesce(part[1], '') AS prefix, part[4] IS NOT NULL AS is_call
+const BODY_WORDS = `(SELECT coalesce(part[2], lower(part[3])) AS word, coalesce(part[1], '') AS prefix, part[4] IS NOT NULL AS is_call
   FROM regexp_matches(regexp_replace(own.prosrc, '^\\s*--.*$', '', 'gn'),
     '([.]|::|\\m(?:from|join|as)\\s)?\\s*(?:"([^"\\n'']+)"|([[:alpha:]_][[:alnum:]_$]*))(\\s*[(])?', 'gi') AS part)`
 
 /** Selects the function that a row of pg_depend refers to, directly or through an operator. */
-const REFERRED = `CASE refclassid WHEN 'pg_proc'::regclass THEN refobjid
+const REFERRED_FUNCTION = `CASE refclassid WHEN 'pg_proc'::regclass THEN refobjid
   WHEN 'pg_operator'::regclass THEN (SELECT oprcode::oid FROM pg_operator WHERE oid = refobjid) END`
 /** Matches a user's function that is not compiled and has no `SET search_path`, so that it resolves names by the path of its caller. */
 const TAKES_CALLERS_PATH = `own.oid >= 16384 AND coalesce(own.proconfig::text, '') !~ 'search_path='
   AND own.prolang NOT IN (SELECT oid FROM pg_language WHERE lanname IN ('c', 'internal'))`
 
 /**
- * Selects the functions that resolve a name by `search_path`, and that an index, a constraint, a partition key or a generated column calls,
- * directly or not. Each comes with the schemas that have these names. An overload of a built-in name for a user-defined type, such as `=` of
- * citext, counts only where a value of such a type can occur.
+ * Selects the functions that resolve a name by `search_path`, and that an index, a constraint, a partition key or a generated column calls, directly
+ * or not. Each comes with the schemas that have these names. An overload of a built-in name for a user-defined type, such as `=` of citext, counts
+ * only where a value of such a type can occur.
+ * - `reached` has the functions that such expressions call, and `bodies` those of them that use the caller's path.
+ * - `names` has the objects outside the system schemas, each with its schema in `home`.
+ * - `mentions` has the words in the bodies that match such a name.
+ * - `uses` has the mentions without a schema, and the operators.
  */
 export const PATH_FUNCTIONS = `WITH RECURSIVE reached(id) AS (
-    SELECT own.oid FROM pg_depend JOIN pg_proc AS own ON own.oid = ${REFERRED}
+    SELECT own.oid FROM pg_depend JOIN pg_proc AS own ON own.oid = ${REFERRED_FUNCTION}
       WHERE classid IN ('pg_class'::regclass, 'pg_constraint'::regclass) OR classid = 'pg_attrdef'::regclass AND provolatile = 'i'
     UNION SELECT callee FROM reached JOIN pg_proc AS own ON own.oid = id, LATERAL (
-        SELECT ${REFERRED} FROM pg_depend WHERE classid = 'pg_proc'::regclass AND objid = id
-        UNION SELECT other.oid FROM ${WORDS} AS words JOIN pg_proc AS other ON other.proname = word::name
+        SELECT ${REFERRED_FUNCTION} FROM pg_depend WHERE classid = 'pg_proc'::regclass AND objid = id
+        UNION SELECT other.oid FROM ${BODY_WORDS} AS words JOIN pg_proc AS other ON other.proname = word::name
           WHERE is_call AND prefix = '.') AS calls(callee)
       WHERE ${TAKES_CALLERS_PATH}),
   bodies AS (SELECT own.oid AS id, prosrc, proargnames, coalesce(proallargtypes, proargtypes::oid[]) || prorettype AS types
@@ -41,7 +46,7 @@ export const PATH_FUNCTIONS = `WITH RECURSIVE reached(id) AS (
         UNION ALL SELECT relname, relnamespace FROM pg_class WHERE relkind = 'S' UNION ALL SELECT collname, collnamespace FROM pg_collation
         UNION ALL SELECT cfgname, cfgnamespace FROM pg_ts_config UNION ALL SELECT dictname, dictnamespace FROM pg_ts_dict) AS others(word, home)
     ) AS known WHERE home IN ${OUTSIDE_CATALOG}),
-  mentions AS (SELECT id, home, prefix, is_overload, is_typed FROM bodies AS own, LATERAL ${WORDS} AS words, names
+  mentions AS (SELECT id, home, prefix, is_overload, is_typed FROM bodies AS own, LATERAL ${BODY_WORDS} AS words, names
     WHERE names.word = words.word AND CASE WHEN is_function THEN is_call ELSE prefix <> '' OR words.word <> ALL (coalesce(proargnames, '{}')) END),
   uses AS (SELECT id, home, is_overload FROM mentions WHERE prefix <> '.'
     UNION SELECT id, oprnamespace, greatest(oprleft, oprright) >= 16384 FROM bodies, regexp_replace(prosrc, 'operator\\s*[(][^)]*[.][^)]*[)]|:=', '', 'gi') AS body, pg_operator
@@ -62,19 +67,19 @@ export async function pathFunctions(server: Server, database: string): Promise<r
 }
 
 /** Matches functions whose results can change, because each major version has its own stemmers, stop words, unaccent rules and Unicode tables. */
-const CHANGING = `'(to_tsvector|to_tsquery|ts_lexize|ts_headline|unaccent|\\mnormalize|unicode_assigned|casefold)"?\\s*[(]|IS( \\w+)* NORMALIZED'`
-const callsChanging = (
+const VERSION_DEPENDENT_CALL = `'(to_tsvector|to_tsquery|ts_lexize|ts_headline|unaccent|\\mnormalize|unicode_assigned|casefold)"?\\s*[(]|IS( \\w+)* NORMALIZED'`
+const callsVersionDependent = (
   catalog: string,
   oid: string,
   part = '0',
 ): string => `EXISTS (SELECT FROM pg_depend JOIN pg_proc AS own ON own.oid = refobjid
-  WHERE classid = '${catalog}'::regclass AND objid = ${oid} AND objsubid = ${part} AND refclassid = 'pg_proc'::regclass AND pg_get_functiondef(refobjid) ~* ${CHANGING})`
+  WHERE classid = '${catalog}'::regclass AND objid = ${oid} AND objsubid = ${part} AND refclassid = 'pg_proc'::regclass AND pg_get_functiondef(refobjid) ~* ${VERSION_DEPENDENT_CALL})`
 
 /** Selects the columns and indexes that store results of functions whose results can change between major versions. */
 export const VERSION_DEPENDENT = `SELECT format('column %s.%I', attrelid::regclass, attname) AS name
     FROM pg_attribute AS part JOIN pg_class AS class ON class.oid = attrelid LEFT JOIN pg_attrdef AS formula ON adrelid = attrelid AND adnum = attnum
     WHERE relkind IN ('r', 'p', 'm') AND NOT relispartition AND relnamespace IN ${OUTSIDE_CATALOG} AND (atttypid = 'tsvector'::regtype
-      OR atthasdef AND to_json(part)->>'attgenerated' <> '' AND (pg_get_expr(adbin, adrelid) ~* ${CHANGING}
-        OR ${callsChanging('pg_attrdef', 'formula.oid')} OR ${callsChanging('pg_class', 'attrelid', 'attnum')}))
+      OR atthasdef AND to_json(part)->>'attgenerated' <> '' AND (pg_get_expr(adbin, adrelid) ~* ${VERSION_DEPENDENT_CALL}
+        OR ${callsVersionDependent('pg_attrdef', 'formula.oid')} OR ${callsVersionDependent('pg_class', 'attrelid', 'attnum')}))
   UNION ALL SELECT 'index ' || indexrelid::regclass FROM pg_index WHERE (indexprs IS NOT NULL OR indpred IS NOT NULL)
-    AND (pg_get_indexdef(indexrelid) ~* ${CHANGING} OR ${callsChanging('pg_class', 'indexrelid')})`
+    AND (pg_get_indexdef(indexrelid) ~* ${VERSION_DEPENDENT_CALL} OR ${callsVersionDependent('pg_class', 'indexrelid')})`

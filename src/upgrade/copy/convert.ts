@@ -43,7 +43,10 @@ const SETTINGS_FILE = 'postgresql.auto.conf'
 /** Matches the first line of pg_upgrade that is neither a heading nor a successful step. */
 const FAILED_CHECK = /^(?!Performing |-+$|.* ok$|If pg_upgrade fails|new cluster before)/
 
-/** Selects the options that `initdb` needs to make the new cluster match the old one. */
+/**
+ * Selects what pg_upgrade requires the new cluster to share with the old one: the bootstrap superuser, checksums, WAL segment size, encoding and
+ * locale.
+ */
 export const LIKENESS = `SELECT json_build_object(
   'owner', (SELECT rolname FROM pg_catalog.pg_roles WHERE oid = 10),
   'checksums', current_setting('data_checksums'),
@@ -61,17 +64,19 @@ export async function convert(
   user: string,
   signal: AbortSignal,
 ): Promise<Converted> {
-  const told = await askCopy(old, user, LIKENESS, signal)
-  const likeness = 'rows' in told ? parseJson(told.rows.join('')) : undefined
-  if (!isObject(likeness)) return failed('problem' in told ? told.problem : 'the copy does not say how it was made')
-  const superuser = textForm(likeness['owner'] ?? '')
-  const shown = await askCopy(old, user, SERVER_SETTINGS, signal)
-  const settings = 'rows' in shown ? parseSettings(shown.rows.join('')) : null
-  if (!settings) return failed('problem' in shown ? shown.problem : 'the copy does not show its settings')
+  const optionsAnswer = await askCopy(old, user, LIKENESS, signal)
+  const initdbFacts = 'rows' in optionsAnswer ? parseJson(optionsAnswer.rows.join('')) : undefined
+  if (!isObject(initdbFacts))
+    return failed('problem' in optionsAnswer ? optionsAnswer.problem : 'the copy does not say how it was made')
+  const superuser = textForm(initdbFacts['owner'] ?? '')
+  const settingsAnswer = await askCopy(old, user, SERVER_SETTINGS, signal)
+  const settings = 'rows' in settingsAnswer ? parseSettings(settingsAnswer.rows.join('')) : null
+  if (!settings)
+    return failed('problem' in settingsAnswer ? settingsAnswer.problem : 'the copy does not show its settings')
   if (!(await stopCopy(old, 'fast'))) return failed(`the copy in ${old.dataDir} does not stop`)
   const { socketDir } = old
   const run = { old, new: { binDir: target.binDir, dataDir }, superuser, socketDir, workDir: socketDir, options: [] }
-  const refusal = await initdbLike(likeness, target, dataDir, signal)
+  const refusal = await initdbLike(initdbFacts, target, dataDir, signal)
   if (refusal !== null) return failed(refusal)
   await writeFile(join(dataDir, SETTINGS_FILE), printSettings(await forTemporaryServer(settings, run.new, signal)))
   const problem = await runPgUpgrade({ ...run, watch }, signal)
@@ -83,17 +88,17 @@ export function dropTemporarySettings(dataDir: string): Promise<void> {
 }
 
 /**
- * @param likeness the result of `LIKENESS`
+ * @param initdbFacts the result of `LIKENESS`
  * @returns the reason why initdb failed, or `null` on success
  */
 export async function initdbLike(
-  likeness: JsonObject,
+  initdbFacts: JsonObject,
   target: Installation,
   dataDir: string,
   signal: AbortSignal,
 ): Promise<string | null> {
-  const owner = ['-U', textForm(likeness['owner'] ?? ''), '-A', 'trust']
-  const argv = [join(target.binDir, 'initdb'), '-D', dataDir, ...owner, ...initdbOptions(likeness, target)]
+  const owner = ['-U', textForm(initdbFacts['owner'] ?? ''), '-A', 'trust']
+  const argv = [join(target.binDir, 'initdb'), '-D', dataDir, ...owner, ...initdbOptions(initdbFacts, target)]
   const made = await runTool(argv, { limitMs: DAY_MS, signal, env: { LC_ALL: 'C' } })
   return made.kind === 'done' ? null : `initdb: ${made.reason}`
 }
@@ -116,7 +121,7 @@ export async function runPgUpgrade(run: PgUpgradeRun, signal: AbortSignal): Prom
   const { old, new: next, superuser, socketDir, workDir, options, watch } = run
   const folders = ['-b', old.binDir, '-B', next.binDir, '-d', old.dataDir, '-D', next.dataDir, '-s', socketDir]
   const argv = [join(next.binDir, 'pg_upgrade'), ...folders, '-U', superuser, '--link', ...options]
-  const words = ['sh', '-c', 'cd "$0" && exec "$@" 2>&1', workDir, ...argv]
+  const command = ['sh', '-c', 'cd "$0" && exec "$@" 2>&1', workDir, ...argv]
   const progress = watch && new PgUpgradeProgress({ old: old.dataDir, new: next.dataDir }, watch.onProgress)
   const onOutputLine = (line: string): boolean => {
     progress?.onLine(line)
@@ -124,7 +129,7 @@ export async function runPgUpgrade(run: PgUpgradeRun, signal: AbortSignal): Prom
   }
   const env = { ...(await sessionEnvironmentOf(old.dataDir)), ...run.env, LC_ALL: 'C' }
   const work = (): Promise<ToolOutcome> =>
-    runTool(words, { limitMs: DAY_MS, signal, env, reasonAt: FAILED_CHECK, onOutputLine })
+    runTool(command, { limitMs: DAY_MS, signal, env, reasonAt: FAILED_CHECK, onOutputLine })
   await markUpgraded(old.dataDir, next.dataDir)
   const upgraded = await (watch && progress
     ? whileMeasuring(watch.clock, (ended) => progress.measure(ended), work)
@@ -135,18 +140,18 @@ export async function runPgUpgrade(run: PgUpgradeRun, signal: AbortSignal): Prom
   return `pg_upgrade: ${objects === null ? ((await firstError(logs)) ?? upgraded.reason) : `${upgraded.reason} ${objects}`}`
 }
 
-function initdbOptions(likeness: JsonObject, { major }: Installation): readonly string[] {
-  const database = isObject(likeness['database']) ? likeness['database'] : {}
+function initdbOptions(initdbFacts: JsonObject, { major }: Installation): readonly string[] {
+  const database = isObject(initdbFacts['database']) ? initdbFacts['database'] : {}
   const { datcollate, datctype, datlocprovider, datlocale, daticulocale } = database
   const provider = datlocprovider === 'i' ? 'icu' : datlocprovider === 'b' ? 'builtin' : 'libc'
   const locale = datlocale ?? daticulocale
-  const hasChecksums = likeness['checksums'] === 'on'
+  const hasChecksums = initdbFacts['checksums'] === 'on'
   return [
     '--no-sync',
-    `--encoding=${textForm(likeness['encoding'] ?? '')}`,
+    `--encoding=${textForm(initdbFacts['encoding'] ?? '')}`,
     `--lc-collate=${textForm(datcollate ?? '')}`,
     `--lc-ctype=${textForm(datctype ?? '')}`,
-    `--wal-segsize=${textForm(likeness['segment'] ?? '')}`,
+    `--wal-segsize=${textForm(initdbFacts['segment'] ?? '')}`,
     ...(provider === 'libc' ? [] : [`--locale-provider=${provider}`, `--${provider}-locale=${textForm(locale ?? '')}`]),
     // From PostgreSQL 18 on, initdb enables checksums by default.
     ...(hasChecksums ? ['--data-checksums'] : major >= 18 ? ['--no-data-checksums'] : []),

@@ -1,3 +1,7 @@
+/*
+ * `matriarchctl upgrade verify` compares the rows of the old and the new cluster of a logical upgrade, and checks indexes. This file sums up the
+ * results for the single tables and indexes, and parses and prints that summary.
+ */
 import { isObject, type Json } from '../../cluster/text/json.ts'
 import { printUtcSeconds } from '../../cluster/text/timestamp.ts'
 import type { Named } from './facts.ts'
@@ -10,6 +14,7 @@ export interface Verification {
   readonly tables: number
   readonly rows: number
   readonly indexes: number
+  /** The tables and indexes that differ or are damaged: their number, and the first few names. `unchecked` has those that could not be checked. */
   readonly different: Named
   readonly unchecked: Named
 }
@@ -27,11 +32,11 @@ export function newVerification(atMs: number): Verification {
   return { atMs, tables: 0, rows: 0, indexes: 0, different: NONE, unchecked: NONE }
 }
 
-export function withVerdict(known: Verification, name: string, verdict: Verdict): Verification {
-  if (verdict.kind === 'equal') return { ...known, tables: known.tables + 1, rows: known.rows + verdict.rows }
-  if (verdict.kind === 'intact') return { ...known, indexes: known.indexes + 1 }
-  const list = known[verdict.kind]
-  return { ...known, [verdict.kind]: { count: list.count + 1, names: [...list.names, name].slice(0, NAMES_KEPT) } }
+export function withVerdict(summary: Verification, name: string, verdict: Verdict): Verification {
+  if (verdict.kind === 'equal') return { ...summary, tables: summary.tables + 1, rows: summary.rows + verdict.rows }
+  if (verdict.kind === 'intact') return { ...summary, indexes: summary.indexes + 1 }
+  const list = summary[verdict.kind]
+  return { ...summary, [verdict.kind]: { count: list.count + 1, names: [...list.names, name].slice(0, NAMES_KEPT) } }
 }
 
 export function hasPassed({ different, unchecked }: Verification): boolean {

@@ -1,3 +1,7 @@
+/*
+ * Logical replication carries no schema changes. So before the cutover of a logical upgrade, the definitions of both clusters are compared, and so is
+ * the list of replicated ("followed") tables. `there` is the cluster that serves the clients, and `here` the one that subscribes to it.
+ */
 import { type Json, parseJson } from '../../cluster/text/json.ts'
 import { MAINTENANCE_DATABASE } from '../check/inspect.ts'
 import { type Definition, type Differences, differencesOf, lookalikes, unmatched } from '../core/differences.ts'
@@ -16,7 +20,7 @@ export async function sharedParameters(server: Server): Promise<Readonly<Record<
 }
 
 /** Selects the tables whose rows the subscription would not receive. */
-const UNFOLLOWED = `SELECT format('rows of %s are not followed', class.oid::regclass)
+const UNREPLICATED_TABLES = `SELECT format('rows of %s are not followed', class.oid::regclass)
   FROM pg_catalog.pg_class AS class JOIN pg_catalog.pg_namespace AS schema ON schema.oid = relnamespace
   WHERE relkind = 'r' AND relpersistence = 'p' AND ${USER_SCHEMA} AND NOT EXISTS (
     SELECT FROM pg_catalog.pg_subscription_rel JOIN pg_catalog.pg_subscription AS subscription ON subscription.oid = srsubid
@@ -40,6 +44,8 @@ export async function compareSides(
       definitionsOf(here, where, sql(versionHere)),
     ])
     const [onlyThere, onlyHere] = [unmatched(one, other), unmatched(other, one)]
+    // Two versions may print one definition differently. So pairs that look alike are created on the newer server, by their `probe` statements, and
+    // are compared as it prints them.
     const pairs = lookalikes(onlyThere, onlyHere)
     const probes = pairs.map(([first, second]) => [first.probe ?? '', second.probe ?? ''] as const)
     const verdicts = await defineTheSame(versionThere > versionHere ? there : here, where, probes)
@@ -60,7 +66,7 @@ export async function compareSides(
 
 /** @returns a line for each table that the subscription on this server does not know */
 export async function unfollowedTables(server: Server, database: string): Promise<readonly string[]> {
-  return texts(await server.rows(database, UNFOLLOWED))
+  return texts(await server.rows(database, UNREPLICATED_TABLES))
 }
 
 /**

@@ -1,3 +1,7 @@
+/*
+ * A logical upgrade has to know whether both clusters define a view, a rule or a function alike. Their texts cannot be compared directly: two major
+ * versions print the same definition differently, and so does one version after a dump and a restore.
+ */
 import { quoteLiteral } from '../../cluster/text/sql.ts'
 import { SAME_TEXT, type Server } from '../server.ts'
 import { digest } from './definitions.ts'
@@ -6,9 +10,9 @@ import { digest } from './definitions.ts'
 const PAIRS_AT_ONCE = 25
 
 /**
- * Two versions print the same definition differently, and so does one version after a dump and a restore. So one server parses both texts and
- * prints them again. The temporary objects are rolled back, and no query or function body in them is run.
- * @param pairs statements that create a temporary view, rule or function
+ * Lets one server create both objects of each pair, and compares the definitions as that server prints them. The temporary objects are rolled back,
+ * and no query or function body in them is run.
+ * @param pairs statements that create a temporary view, rule or function; a view or a rule must belong to the relation `pg_temp.probe`
  * @returns for each pair whether both define the same. It is also false if the server refuses one
  * @throws {ServerRefused}
  */

@@ -1,6 +1,7 @@
 /**
  * `upgrade back`, `finish` and `abort` for an in-place upgrade. Each checks the phase of the upgrade record and writes the next one, which the agents
- * then carry out.
+ * then carry out. The record is in the dynamic configuration. In it, `kept` names the replica that keeps the old version's data for a rollback, which
+ * the messages call the "way back". The phases of a rollback are `returning` and `returned`.
  */
 
 import { lockOwner, memberNamed } from '../../../cluster/keys/view.ts'
@@ -50,7 +51,7 @@ export async function backInPlace(session: Session, upgrade: InPlace, force: boo
       `${scope} LOSES all that was written since the upgrade. ${leader} keeps it beside its data directory, in *.before-back-*\n${strictModeText(group.settings, true)}`,
     )
     if (!force) await confirmName(session.terminal, scope)
-    await change(session, upgrade, { phase: 'returning', leader })
+    await writeNextPhase(session, upgrade, { phase: 'returning', leader })
   } else if (phase !== 'returning' && phase !== 'returned') throw refusal('There is no way back now', upgrade)
   const done = await awaitPrimary(session, scope)
   if (done.record.phase !== 'returned') throw refusal('The way back was given up', done)
@@ -69,7 +70,7 @@ export async function finishInPlace(session: Session, upgrade: InPlace, force: b
     )
     await confirmName(session.terminal, scope)
   }
-  await change(session, upgrade, { phase: 'finished' })
+  await writeNextPhase(session, upgrade, { phase: 'finished' })
   const copy = record.kept === null ? '' : `. ${record.kept} is reinitialized: matriarchctl list ${scope}`
   session.terminal.write(`Success: ${scope} stays on PostgreSQL ${record.new.major}${copy}\n${partnerText(upgrade)}`)
 }
@@ -78,11 +79,11 @@ export async function abortInPlace(session: Session, upgrade: InPlace): Promise<
   const { record, scope } = upgrade
   if (record.phase === 'called off') return session.terminal.write(inPlaceText(upgrade))
   if (!canBeCalledOff(record)) throw refusal('It is too late for abort; see upgrade back', upgrade)
-  await change(session, upgrade, { phase: 'called off', reason: 'matriarchctl upgrade abort' })
+  await writeNextPhase(session, upgrade, { phase: 'called off', reason: 'matriarchctl upgrade abort' })
   session.terminal.write(`Success: ${scope} stays on PostgreSQL ${record.old.major}\n`)
 }
 
-function change(session: Session, upgrade: InPlace, changes: Partial<InPlaceRecord>): Promise<void> {
+function writeNextPhase(session: Session, upgrade: InPlace, changes: Partial<InPlaceRecord>): Promise<void> {
   return writeInPlace(session, { ...upgrade, record: nextStep(upgrade.record, changes) })
 }
 

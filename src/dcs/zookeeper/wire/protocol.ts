@@ -1,3 +1,7 @@
+/*
+ * Encodes and decodes the messages of ZooKeeper's client protocol, whose binary format is called Jute. A zxid is ZooKeeper's ID of a transaction. A
+ * reader call whose result is unused skips a field that the agent does not need.
+ */
 import { JuteReader, JuteWriter, Malformed } from './jute.ts'
 
 /** Kinds of requests (spec dcs.md 3.5, stores.md 5.3). */

@@ -20,21 +20,22 @@ import { commandLine } from './command-line.ts'
 import { type Advice, commitLoss, type FoundWay, unknownLoss, way } from './ways.ts'
 
 /*
- * Chooses what `matriarchctl status` advises for a problem. A way is one remedy, with its command and what it loses. A remedy that destroys
- * data, such as a new copy, is advised only while the facts show that it is needed and possible.
+ * Chooses what `matriarchctl status` advises for a problem. An `Advice` lists its remedies in `ways`, each with its command and the data that it
+ * loses. `Advice.command` is the one command that a script may run; `null` offers none. A remedy that destroys data, such as a new copy, is advised
+ * only while the facts show that it is needed and possible.
  */
 
-type Place = Pick<ClusterFacts, 'scope' | 'isOnKubernetes' | 'view'>
+type ClusterLocation = Pick<ClusterFacts, 'scope' | 'isOnKubernetes' | 'view'>
 
 /** Returns the systemd unit of a member's agent. A member whose key has expired is assumed to run Patroni only if all others do. */
-export function unitOf({ view }: Place, member: string): string {
+export function unitOf({ view }: ClusterLocation, member: string): string {
   const key = memberNamed(view, member)
   const keys = key ? [key] : view.members
   return keys.length > 0 && keys.every(({ data }) => agentKind(data) === 'patroni') ? 'patroni' : 'matriarch'
 }
 
 /** Returns the remedy for an agent that does not answer: to check its host or its pod. */
-export function agentWay(place: Place, member: string): FoundWay {
+export function agentWay(place: ClusterLocation, member: string): FoundWay {
   const [what, command] = place.isOnKubernetes
     ? ['its pod and its node', commandLine`kubectl describe pod ${member}`]
     : ['its host and its agent', `systemctl status ${unitOf(place, member)}`]
@@ -42,7 +43,7 @@ export function agentWay(place: Place, member: string): FoundWay {
 }
 
 /** Returns the remedy of starting an absent member that the cluster needs. */
-export function startWay(place: Place, member: string, more: string): FoundWay {
+export function startWay(place: ClusterLocation, member: string, more: string): FoundWay {
   const [text, command] = place.isOnKubernetes
     ? [`Start ${member}: check its pod and its node.`, commandLine`kubectl describe pod ${member}`]
     : [`Start ${member} and its agent.`, `systemctl start ${unitOf(place, member)}`]
@@ -50,7 +51,7 @@ export function startWay(place: Place, member: string, more: string): FoundWay {
 }
 
 /** Returns the command that shows the agent's output, which includes PostgreSQL's log unless `logging_collector` is on. */
-function outputCommand(place: Place, member: string): string {
+function outputCommand(place: ClusterLocation, member: string): string {
   return place.isOnKubernetes
     ? commandLine`kubectl logs ${member} --tail 100`
     : `journalctl -u ${unitOf(place, member)} -n 100`
@@ -73,7 +74,7 @@ export function logWay(facts: ClusterFacts, member: string, text = 'Look for the
 export function loggedCause(facts: ClusterFacts, member: string): Advice & { readonly words: string } {
   const error = facts.members.find(({ name }) => name === member)?.report?.streamError
   if (error?.kind === 'logged') {
-    const ways = [wayForError({ code: 'cannot_reach_leader', text: error.text }, facts, member)]
+    const ways = [remedyForError({ code: 'cannot_reach_leader', text: error.text }, facts, member)]
     return { words: `: ${error.text}`, ways }
   }
   const words = error?.kind === 'unreadable' ? `. Its agent cannot read the log: ${error.reason}` : ''
@@ -101,7 +102,7 @@ export function strictModeAdvice(facts: ClusterFacts): Advice {
 }
 
 /** The text of these problems is another program's error message. The text of the others may include the remedy. */
-const WITHOUT_ADVICE: readonly string[] = [
+const TEXT_IS_ERROR_MESSAGE: readonly string[] = [
   'dynamic_configuration',
   'access_file_refused',
   'parameter_refused',
@@ -120,12 +121,12 @@ const REPAIRED_IN_SETTINGS: readonly ProblemCode[] = ['dynamic_configuration', '
 
 /** Removes the advice from a problem. An agent's text says what is wrong in its first sentence, and advises in the others. */
 export function withoutAdvice(problem: Problem): Problem {
-  const text = WITHOUT_ADVICE.includes(problem.code) ? problem.text : firstSentence(problem.text)
+  const text = TEXT_IS_ERROR_MESSAGE.includes(problem.code) ? problem.text : firstSentence(problem.text)
   return { ...problem, text, todo: '', command: null, ways: [] }
 }
 
 /** The remedies for problems with these values of `reason`, which replace the usual remedy of the problem's code. */
-const WAYS_BY_REASON: Readonly<Partial<Record<ProblemReason, readonly FoundWay[]>>> = {
+const REMEDIES_BY_REASON: Readonly<Partial<Record<ProblemReason, readonly FoundWay[]>>> = {
   members_absent: [
     way('start_host', 'Start the absent agents.'),
     way('bootstrap', 'Only if a host is gone for good and had no data that you need, create the cluster without it.', {
@@ -144,7 +145,10 @@ const WAYS_BY_REASON: Readonly<Partial<Record<ProblemReason, readonly FoundWay[]
   ],
 }
 
-/** Returns the advice for a problem that a member has reported. `member` is `null` if all members report it. */
+/**
+ * Returns the advice for a problem that a member has reported. `member` is `null` if all members report it. The special cases come first, by the
+ * problem's code and then by its reasons; the last lines give the usual remedy of the code. A `text` in the result replaces the problem's own text.
+ */
 export function adviceOn(
   problem: MemberProblem,
   facts: ClusterFacts,
@@ -156,20 +160,23 @@ export function adviceOn(
   if (code === 'site_held') return heldSiteAdvice(facts)
   if (code === 'writes_refused' && problem.text.startsWith(READ_ONLY)) return readOnlyAdvice(facts)
   if (code === 'strict_mode_suspended') return { text: firstSentence(problem.text), ways: suspensionWays(facts) }
+  // `way_back`: this replica stays stopped with the old version's data, for the rollback of an in-place upgrade.
   if (code === 'way_back') return { text: firstSentence(problem.text), ways: upgradeWays(facts) }
   const reasons = reasonsOf(problem)
-  const special = reasons.map((reason) => WAYS_BY_REASON[reason]).find((ways) => ways !== undefined)
-  if (special) return { ways: special }
+  const byReason = reasons.map((reason) => REMEDIES_BY_REASON[reason]).find((ways) => ways !== undefined)
+  if (byReason) return { ways: byReason }
   if (member !== null && reasons.includes('half_rewound_immovable')) {
     // Half-rewound data are of no use, so nothing is lost by a new copy.
     const text =
       'pg_rewind did not finish, so these data cannot be started. Once another member leads, replace them with a new copy.'
     return { ways: [way('reinit', text, { command: reinitCommand(facts, member) })] }
   }
-  const isBehind = reasons.includes('earlier_timeline')
-  if (member !== null && (isBehind || reasons.includes('new_copy_helps'))) {
+  const hasMissedTimeline = reasons.includes('earlier_timeline')
+  if (member !== null && (hasMissedTimeline || reasons.includes('new_copy_helps'))) {
     if (hasSourceForCopy(facts, member))
-      return isBehind ? copyAfterMissedTimeline(problem, facts, member) : { ways: [newCopy(problem, facts, member)] }
+      return hasMissedTimeline
+        ? missedTimelineAdvice(problem, facts, member)
+        : { ways: [reinitRemedy(problem, facts, member)] }
     // Only the first sentence of the agent's text is kept, because the rest advises a new copy, for which no source is known now.
     return {
       text: firstSentence(problem.text),
@@ -177,8 +184,11 @@ export function adviceOn(
     }
   }
   const quotesLog = code === 'cannot_reach_leader' && reasons.includes('cause_in_log') && !laterSentences(problem.text)
-  if (member !== null && (QUOTE_AN_ERROR.includes(code) || quotesLog || reasons.includes('wal_not_known_missing')))
-    return { ways: [wayForError(problem, facts, member)] }
+  if (
+    member !== null &&
+    (CODES_QUOTING_AN_ERROR.includes(code) || quotesLog || reasons.includes('wal_not_known_missing'))
+  )
+    return { ways: [remedyForError(problem, facts, member)] }
   const needsLog = reasons.includes('cause_in_log') || (code === 'cannot_start' && isUnknownFatal(problem))
   const log = member !== null && needsLog ? logWay(facts, member) : null
   const text = remedyOf(problem, facts)
@@ -187,10 +197,10 @@ export function adviceOn(
   return { ways: [way('free_space', text), ...disks.flatMap(otherFilesWays)] }
 }
 
-const QUOTE_AN_ERROR: readonly ProblemCode[] = ['cannot_log_in', 'cannot_copy']
+const CODES_QUOTING_AN_ERROR: readonly ProblemCode[] = ['cannot_log_in', 'cannot_copy']
 
 /** The remedy fits the error that the problem quotes. For an unknown error it is only to read the log. */
-function wayForError({ code, text }: MemberProblem, facts: ClusterFacts, member: string): FoundWay {
+function remedyForError({ code, text }: MemberProblem, facts: ClusterFacts, member: string): FoundWay {
   if (code === 'cannot_reach_leader' && needsRestart(text)) {
     const todo = 'PostgreSQL was updated while it ran, or its installation is damaged. Restart this standby.'
     return way('restart', todo, { command: commandLine`matriarchctl restart ${facts.scope} ${member}` })
@@ -202,17 +212,18 @@ function wayForError({ code, text }: MemberProblem, facts: ClusterFacts, member:
     : logWay(facts, member)
 }
 
+/** Whether PostgreSQL fails to start with an error for which neither the agent's text nor the table of known errors has a remedy. */
 function isUnknownFatal({ code, text }: MemberProblem): boolean {
   return (
     text.startsWith('PostgreSQL does not start') && knownRemedy(code, text) === null && laterSentences(text) === null
   )
 }
 
-function remedyOf({ code, text }: MemberProblem, { isOnKubernetes }: Place): string {
+function remedyOf({ code, text }: MemberProblem, { isOnKubernetes }: ClusterLocation): string {
   if (code === 'archive_fails')
     return 'Repair the archive or the access to it. Until then pg_wal grows, and PITR cannot reach new commits. Never delete files in pg_wal.'
-  const own = laterSentences(text)
-  if (own !== null && (!WITHOUT_ADVICE.includes(code) || code === 'cannot_start')) return own
+  const agentsAdvice = laterSentences(text)
+  if (agentsAdvice !== null && (!TEXT_IS_ERROR_MESSAGE.includes(code) || code === 'cannot_start')) return agentsAdvice
   // The manual's remedy mentions a bootstrap, which must not be advised while a member has data.
   if (code === 'bootstrap_waits') return 'Start the member that has the data.'
   const remedy = remedyText(code, text).replace(/^The text has [^.]*\. /, '')
@@ -226,7 +237,7 @@ const READ_ONLY = 'default_transaction_read_only'
  * Advice for a primary with `default_transaction_read_only` on. Of the places that can set it, only the dynamic configuration is known here, so
  * otherwise the user is told to ask the server.
  */
-function readOnlyAdvice({ view, scope, isOnKubernetes }: Place): Advice {
+function readOnlyAdvice({ view, scope, isOnKubernetes }: ClusterLocation): Advice {
   const parameters = new Fields(view.config?.document).in('postgresql').object('parameters')
   const edit = isOnKubernetes
     ? way('edit_config', 'The dynamic configuration sets it. With the operator, turn it off in the manifest.')
@@ -245,7 +256,7 @@ function readOnlyAdvice({ view, scope, isOnKubernetes }: Place): Advice {
   return { ways: parseBool(parameters[READ_ONLY] ?? false) ? [edit] : elsewhere, command: null }
 }
 
-function reinitCommand({ scope }: Place, member: string): string {
+function reinitCommand({ scope }: ClusterLocation, member: string): string {
   return commandLine`matriarchctl reinit ${scope} ${member}`
 }
 
@@ -259,7 +270,7 @@ function hasSourceForCopy(facts: ClusterFacts, member: string): boolean {
   return facts.settings.standbyCluster ? leader.report.state === 'running' : isPrimary(leader)
 }
 
-function newCopy({ code }: MemberProblem, facts: ClusterFacts, member: string): FoundWay {
+function reinitRemedy({ code }: MemberProblem, facts: ClusterFacts, member: string): FoundWay {
   const command = reinitCommand(facts, member)
   if (code !== 'cannot_rewind') return way('reinit', 'Replace its data with a new copy.', { command })
   const text = 'Copy its data directory if you need its last commits. Then replace its data with a new copy.'
@@ -267,10 +278,10 @@ function newCopy({ code }: MemberProblem, facts: ClusterFacts, member: string): 
 }
 
 /**
- * The advice for a replica that has missed a change of timeline, and whose WAL is gone. It has not diverged by its position, but the WAL that would
- * prove that is gone too. So the command is kept out of the field that scripts run.
+ * The advice for a replica that has missed a change of timeline, and needs WAL that no longer exists. Its position suggests that it has not diverged,
+ * but nothing can prove that any more. So `reinit` is shown, but is kept out of the `command` field, which scripts run.
  */
-function copyAfterMissedTimeline(
+function missedTimelineAdvice(
   { text }: MemberProblem,
   facts: ClusterFacts,
   member: string,

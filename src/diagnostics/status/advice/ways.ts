@@ -56,6 +56,7 @@ export function problemOf(member: string | null, found: Found): Problem<StatusCo
   // Scripts may run `command`, so by default it is the first remedy's command only if that remedy loses no data. A few checks set a command that
   // loses data explicitly, to stay compatible with earlier releases.
   const command = found.command !== undefined ? found.command : ways[0]?.loses === null ? ways[0].command : null
+  // `todo` is the remedies as one text. It quotes each remedy's command, except the one that is already in the field `command`.
   const sentences = shownWays({ text, ways, todo: '', command: null }).map((one) =>
     one.command === null || one.command === command ? one.text : `${one.text.replace(/\.$/, ':')} ${one.command}.`,
   )

@@ -1,4 +1,8 @@
-/** Estimates what the network between the surviving members adds to a failover. `npm run bench -- distance` compares that with real ones. */
+/**
+ * `matriarchctl status` forecasts how long writes would stop if the leader were lost. This file estimates the network's share: the round trips of the
+ * election and, in the synchronous modes, the time until enough standbys have the winner's WAL and can confirm its commits. `npm run bench --
+ * distance` compares the estimate with real failovers.
+ */
 import { syncMode } from '../../../cluster/settings/settings.ts'
 import { bytesText } from '../../../cluster/text/quantities.ts'
 import { type ClusterFacts, type HeardMember, heardMembers } from '../facts.ts'
@@ -23,7 +27,7 @@ const WAN = { roundTripMs: 10, bytes: 4 * MB }
 export interface NetworkDelay {
   /** Rounded to tenths of a second. */
   readonly ms: number
-  /** A phrase to follow the time. The bandwidth between standbys is not known, so it names the WAL that has to pass. */
+  /** A phrase that is printed after the estimate, or empty. The bandwidth between standbys is not known, so it names the amount of WAL to be sent. */
   readonly caveat: string
 }
 
@@ -36,14 +40,14 @@ export function networkDelay(facts: ClusterFacts, leader: string, winners: reado
       const others = survivors.filter((one) => one !== winner)
       const names = syncMode(facts.settings) === 'off' ? [] : facts.standbysOf(winner.name, leader)
       const standbys = others.filter((one) => names.includes(one.name) && !followsLate(one))
-      const fetches = standbys.map((one) => fetchOf(one, winner)).sort((a, b) => a.ms - b.ms || a.bytes - b.bytes)
-      const fetch = fetches.slice(0, Math.max(1, facts.settings.synchronousNodeCount)).at(-1)
+      const catchUps = standbys.map((one) => catchUpDelay(one, winner)).sort((a, b) => a.ms - b.ms || a.bytes - b.bytes)
+      const lastNeeded = catchUps.slice(0, Math.max(1, facts.settings.synchronousNodeCount)).at(-1)
       // The election needs the nearest majority. With no other member left, the witness or the DCS is taken to be as far away as the leader.
       const nearestFirst = others.map((one) => roundTripMs(winner, one)).sort((a, b) => a - b)
       const majorityMs =
         nearestFirst.slice(0, facts.members.length >> 1).at(-1) ?? winner.report.roundTrips?.get(leader) ?? 0
-      const ms = ELECTION_ROUND_TRIPS * majorityMs + (fetch?.ms ?? 0)
-      return { ms: Math.round(ms / 100) * 100, caveat: fetch?.caveat ?? '' }
+      const ms = ELECTION_ROUND_TRIPS * majorityMs + (lastNeeded?.ms ?? 0)
+      return { ms: Math.round(ms / 100) * 100, caveat: lastNeeded?.caveat ?? '' }
     })
   return delays.sort((a, b) => b.ms - a.ms)[0] ?? { ms: 0, caveat: '' }
 }
@@ -54,11 +58,12 @@ function roundTripMs(a: HeardMember, b: HeardMember): number {
 }
 
 /** The time until a standby can confirm a commit of the winner, and the WAL that it must fetch first. */
-function fetchOf(standby: HeardMember, winner: HeardMember): NetworkDelay & { readonly bytes: number } {
+function catchUpDelay(standby: HeardMember, winner: HeardMember): NetworkDelay & { readonly bytes: number } {
   const end = winner.report.lsn ?? 0
   const from = Math.min(end, standby.report.lsn ?? end)
   const bytes = end - from + (from % SEGMENT_BYTES)
   const { first, largest } = WINDOW_BYTES
+  // TCP's slow start: the window doubles in each round trip up to `largest`, and the rest of the WAL passes at that rate.
   const trips = Math.log2(1 + Math.min(bytes, largest) / first) + Math.max(0, bytes / largest - 1)
   const tripMs = roundTripMs(winner, standby)
   const mayMatter = end - from >= SEGMENT_BYTES || (tripMs >= WAN.roundTripMs && bytes >= WAN.bytes)

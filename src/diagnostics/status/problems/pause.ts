@@ -16,9 +16,12 @@ export function pause(facts: ClusterFacts): Found | null {
     severity: 'warning',
     text: 'automatic failover is off: the cluster is paused',
   } as const
-  const [restored, stopped, absent] = [inManualRecovery(facts), stoppedLastLeader(facts), absentLastLeader(facts)]
-  if (restored)
-    return { ...found, ways: [way('wait', `Resume when ${restored} has finished its recovery.`, { member: restored })] }
+  const [recovering, stopped, absent] = [inManualRecovery(facts), stoppedLastLeader(facts), absentLastLeader(facts)]
+  if (recovering)
+    return {
+      ...found,
+      ways: [way('wait', `Resume when ${recovering} has finished its recovery.`, { member: recovering })],
+    }
   if (stopped) {
     const text = `Start ${stopped} before you resume, or a failover may lose its last commits.`
     return { ...found, ways: [way('start_postgres', text, { member: stopped })] }
@@ -62,6 +65,7 @@ export function startInPause({ scope, view }: ClusterFacts, { name, report }: He
   }
 }
 
+/** The last leader, if its agent does not answer and the cluster has no primary. */
 function absentLastLeader(facts: ClusterFacts): string | null {
   const last = lastLeaderOf(facts.view)
   const isHeard = facts.members.some(({ name, report }) => name === last && report !== null)

@@ -1,4 +1,7 @@
-/* Orders the list of problems. This file is bundled into the dashboard's page, so it imports only types. */
+/*
+ * Orders the problems that `status` and the dashboard show. A problem can have others as its `consequences`, which name it in `causedBy`. This file
+ * is bundled into the dashboard's page, so it imports only types.
+ */
 import type { Problem, Severity } from '../../../cluster/reports/problem.ts'
 
 export const SEVERITIES: readonly Severity[] = ['error', 'warning', 'note']

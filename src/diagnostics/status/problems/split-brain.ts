@@ -1,3 +1,7 @@
+/*
+ * Reports split-brain in `matriarchctl status`, with its remedies. A stray primary is a former primary that still takes writes beside the leader. It
+ * is a namesake if a different server now runs as the member of its name, as after the host was cloned.
+ */
 import { namesText } from '../../../cluster/text/quantities.ts'
 import { unitOf } from '../advice/advice.ts'
 import { type Found, type FoundWay, unknownLoss, way } from '../advice/ways.ts'
@@ -8,21 +12,21 @@ export function splitBrain(facts: ClusterFacts): Found | null {
   const { primaries, leader } = primariesOf(facts)
   if (primaries.length < 2) return null
   const text = `split-brain: the commits on ${namesText(primaries)} are diverging`
-  return { reason: 'split_brain', severity: 'error', text, ways: waysOut(facts, leader) }
+  return { reason: 'split_brain', severity: 'error', text, ways: splitBrainRemedies(facts, leader) }
 }
 
 /**
  * Returns the remedies for split-brain. Only the leader lock says which primary to keep. If no member has the lock, or two agents have one name,
  * the user has to choose.
  */
-function waysOut(facts: ClusterFacts, leader: string | null): readonly FoundWay[] {
+function splitBrainRemedies(facts: ClusterFacts, leader: string | null): readonly FoundWay[] {
   const strays = facts.strayPrimaries ?? []
   if (strays.some(({ isNamesake }) => isNamesake))
     return [way('repair', 'Find out which server is the clone. Stop its agent and its PostgreSQL, and keep its data.')]
   if (leader === null)
     return [way('repair', 'Decide which primary has the commits that count. Stop the others, and keep their data.')]
   const names = new Set([...heardMembers(facts).filter(isPrimary), ...strays].map(({ name }) => name))
-  return [...names].filter((name) => name !== leader).map((member) => stopWay(facts, member))
+  return [...names].filter((name) => name !== leader).map((member) => stopPrimaryRemedy(facts, member))
 }
 
 /**
@@ -30,7 +34,7 @@ function waysOut(facts: ClusterFacts, leader: string | null): readonly FoundWay[
  * PostgreSQL too, unless the agent is down or the cluster is paused. Then `pg_ctl` is needed, with placeholders, because no member publishes its
  * directories. A pod gets no command, because none keeps its agent stopped.
  */
-function stopWay(facts: ClusterFacts, member: string): FoundWay {
+function stopPrimaryRemedy(facts: ClusterFacts, member: string): FoundWay {
   const text = `Stop PostgreSQL on ${member}, and copy its data directory before it rejoins.`
   const more = { member, loses: unknownLoss(`the commits that only ${member} has`) }
   if (facts.isOnKubernetes) return way('stop_primary', text, more)

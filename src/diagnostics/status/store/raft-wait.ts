@@ -1,3 +1,7 @@
+/*
+ * What `status` and the dashboard show for an agent that has started but still waits for its built-in Raft group. It cannot read the DCS yet, so it
+ * knows nothing of the cluster, and can only say which agents have to be started.
+ */
 import type { Problem } from '../../../cluster/reports/problem.ts'
 import { namesText } from '../../../cluster/text/quantities.ts'
 import type { RaftGroup } from '../../../ports/insight.ts'

@@ -1,6 +1,6 @@
 /**
- * An operator asks for a switchover or a manual failover in the DCS key `failover`. This file finds whether such a request is due, and clears the key
- * once the request is carried out or refused.
+ * A DBA asks for a switchover or a manual failover in the DCS key `failover`. This file finds whether such a request is due, and clears the key once
+ * the request is carried out or refused.
  */
 import { type FailoverRequest, pending, printFailoverRequest } from '../../../cluster/keys/failover-request.ts'
 import { plannedTime } from '../../../cluster/text/timestamp.ts'
@@ -8,7 +8,7 @@ import { type Cycle, inStore } from '../../world.ts'
 
 const NO_REQUEST = { leader: null, candidate: null, scheduledAt: null }
 
-/** The request that is due. One that is scheduled for later does not affect an earlier race. */
+/** The request that is due. One that is scheduled for later does not affect an election before that time. */
 export function requestInForce({
   view,
   settings,

@@ -1,6 +1,7 @@
 /**
- * The standby with the most WAL may not be allowed to lead. Its commits would then be lost, or in quorum mode no other member would get its vote.
- * So a candidate first streams from that standby, for a bounded time.
+ * An election rule. The standby with the most WAL may not be allowed to lead, for example because of the tag `nofailover`. The commits that only it
+ * has would then be lost, or in quorum mode no other member would get its vote. So a candidate first streams from that standby, for at most
+ * `retry_timeout`.
  */
 import { isSyncLeader, isSyncMember } from '../../../cluster/keys/sync-state.ts'
 import { later } from '../../../cluster/time.ts'
@@ -21,13 +22,13 @@ export function standbyToCatchUpFrom(facts: GivingWayFacts & Pick<RaceFacts, 'po
   const { view, position, answers } = facts
   if (position === null) return null
   const barred = unlikelyWinners(facts)
-  const isPassedOver = (peer: Reachable): boolean =>
+  const willNotLead = (peer: Reachable): boolean =>
     inability(peer) !== null ||
     barred.includes(peer.name) ||
     (isSyncActive(facts) && (!isSyncMember(view.sync, peer.name) || isSyncLeader(view.sync, peer.name)))
   const [best] = answers
     .filter((peer) => peer.kind === 'reachable')
-    .filter((peer) => peer.inRecovery && peer.lsn > position.lsn && isAhead(peer, position) && isPassedOver(peer))
+    .filter((peer) => peer.inRecovery && peer.lsn > position.lsn && isAhead(peer, position) && willNotLead(peer))
     .sort((a, b) => b.lsn - a.lsn)
   return best ?? null
 }

@@ -7,8 +7,9 @@ import { behindTimeline } from './race-rules.ts'
 import { info, type Rule, standBack, waitAtMost, waitWithoutEnd, warning } from './rule.ts'
 
 /**
- * The rules that a member applies to a free lock without asking the others. If no rule decides, the member is a standby that may enter the
- * race, and `RACE_RULES` apply.
+ * The rules that a member applies to a free lock without asking the others. A rule lets the member `lead`, makes it stand back (leave the lock to
+ * others) or wait, or returns `null` to pass on to the next rule. If no rule decides, the member is a standby that may enter the race, in which it
+ * compares itself with the other members (`RACE_RULES`).
  */
 export const OWN_RULES: readonly Rule<OwnFacts>[] = [
   {
@@ -20,9 +21,11 @@ export const OWN_RULES: readonly Rule<OwnFacts>[] = [
         'This member stays out of elections for ttl, because its promotion or its pre_promote script has just failed'
       const because = 'it has just released the lock because its promotion or its pre-promote script failed'
       const waiting = waitAtMost('failed promotion', promotionFailedAt, { now, settings }, because, info(text))
+      // `lockedView` is the last view with a leader. If that leader was still a replica, its promotion has failed too, or never began.
       const wasUnpromoted = lockedView !== null && leaderMember(lockedView)?.data.role === 'replica'
       if (waiting || !wasUnpromoted) return waiting
-      // The next winner gives up only after that wait. Without a head start for a third member, these two could pass the lock back and forth.
+      // The next winner fails only after this member's wait has ended. So this member waits once more, to give a third member a head start. Otherwise
+      // the two failing members could pass the lock back and forth.
       const earlier = 'its last promotion has failed, and another member may not have tried yet'
       return waitAtMost(
         'head start',
@@ -42,6 +45,7 @@ export const OWN_RULES: readonly Rule<OwnFacts>[] = [
       if (candidate === name) return { verdict: 'lead' }
       if (candidate === null || memberNamed(view, candidate) || server.kind !== 'primary')
         return standBack(`it leaves the lock to ${candidate ?? 'an operator'}`)
+      // The candidate is gone and this member is still a primary, so it withdraws the request, and a later rule lets it keep its role.
       const text = `${actionName(request)}: the request is withdrawn, because its candidate ${candidate} is not in the DCS`
       return { verdict: 'undecided', withdrawsRequest: true, notes: [warning(text)] }
     },

@@ -1,3 +1,7 @@
+/*
+ * The state machine of a Backup, the Kubernetes object by which a user asks for one backup. It goes from `Pending` through `Running` to `Completed`
+ * or `Failed`, and is `Expired` once retention has removed the backup. A `Report` is what the leader's agent says about its backup repository.
+ */
 import type { JsonObject } from '../../../cluster/text/json.ts'
 import { textAt, valueAt } from '../fields.ts'
 import { momentMs, printMoment } from '../moments.ts'
@@ -29,7 +33,7 @@ const ATTEMPTS_MAX = 3
 /** A request for a backup is not repeated within this time, because an agent that is reading its repository begins only in its next cycle. */
 const BEGIN_MS = 20_000
 /** A Backup waits this long for a leader that can read the repository. */
-const PATIENCE_MS = 3_600_000
+const LEADER_WAIT_MS = 3_600_000
 
 /**
  * Decides the next step of an unfinished Backup. It is complete when the repository has a backup that began after the operator asked for one, so
@@ -38,52 +42,53 @@ const PATIENCE_MS = 3_600_000
  */
 export function nextBackupStep(backup: JsonObject, report: ReportOutcome, nowMs: number): BackupStep {
   const phase = phaseOf(backup)
-  if (report.kind === 'refused') return note('Failed', report.reason)
+  if (report.kind === 'refused') return statusOnly('Failed', report.reason)
   if (report.kind === 'unknown') {
     const sinceMs = momentMs(textAt(backup, 'status', 'waitingSince')) ?? nowMs
-    if (nowMs - sinceMs > PATIENCE_MS) return note('Failed', `given up after an hour: ${report.reason}`)
+    if (nowMs - sinceMs > LEADER_WAIT_MS) return statusOnly('Failed', `given up after an hour: ${report.reason}`)
     return { kind: 'note', status: { phase, reason: report.reason, waitingSince: printMoment(sinceMs) } }
   }
-  const made = phase === 'Running' ? madeFor(backup, report) : undefined
+  const made = phase === 'Running' ? requestedBackup(backup, report) : undefined
   if (made) {
     const { hasErrors, ...facts } = made
-    if (hasErrors) return note('Failed', `the backup ${made.label} has pages with wrong checksums`)
-    return { kind: 'complete', status: { ...note('Completed', null).status, ...facts, order: null } }
+    if (hasErrors) return statusOnly('Failed', `the backup ${made.label} has pages with wrong checksums`)
+    return { kind: 'complete', status: { ...statusOnly('Completed', null).status, ...facts, order: null } }
   }
-  if (report.isBusy) return note(phase, phase === 'Running' ? null : 'another backup or a test restore is under way')
+  if (report.isBusy)
+    return statusOnly(phase, phase === 'Running' ? null : 'another backup or a test restore is under way')
   return order(backup, report, nowMs)
 }
 
 /**
- * Asks the leader for a backup. `status.order` records when, how often, and which backup was the newest before, so that `madeFor` can recognize the
- * result.
+ * Asks the leader for a backup. `status.order` records when, how often, and which backup was the newest before, so that `requestedBackup` can
+ * recognize the result.
  */
 function order(backup: JsonObject, report: Report, nowMs: number): BackupStep {
   const attempts = Number(valueAt(backup, 'status', 'order', 'attempts') ?? 0)
   const orderedMs = momentMs(textAt(backup, 'status', 'order', 'at'))
-  if (orderedMs !== null && nowMs - orderedMs < BEGIN_MS) return note('Running', report.failure)
-  if (attempts >= ATTEMPTS_MAX) return note('Failed', report.failure ?? `it was interrupted ${attempts} times`)
-  const given = {
+  if (orderedMs !== null && nowMs - orderedMs < BEGIN_MS) return statusOnly('Running', report.failure)
+  if (attempts >= ATTEMPTS_MAX) return statusOnly('Failed', report.failure ?? `it was interrupted ${attempts} times`)
+  const request = {
     at: printMoment(nowMs),
     attempts: attempts + 1,
     notBefore: report.readAt,
     after: report.backups.at(-1)?.label ?? '',
   }
-  return { kind: 'order', status: { ...note('Running', null).status, order: given } }
+  return { kind: 'order', status: { ...statusOnly('Running', null).status, order: request } }
 }
 
 /** Finds a backup of a sufficient type that began after the request in `status.order`. */
-function madeFor(backup: JsonObject, { backups }: Report): Report['backups'][number] | undefined {
-  const given = valueAt(backup, 'status', 'order')
+function requestedBackup(backup: JsonObject, { backups }: Report): Report['backups'][number] | undefined {
+  const request = valueAt(backup, 'status', 'order')
   return backups.find(
     ({ label, type, startedAt }) =>
-      startedAt >= textAt(given, 'notBefore') &&
-      label !== textAt(given, 'after') &&
+      startedAt >= textAt(request, 'notBefore') &&
+      label !== textAt(request, 'after') &&
       (type === 'full' || type === textAt(backup, 'spec', 'type')),
   )
 }
 
-function note(phase: Phase, reason: string | null): BackupStep {
+function statusOnly(phase: Phase, reason: string | null): BackupStep {
   return { kind: 'note', status: { phase, reason, waitingSince: null } }
 }
 

@@ -1,15 +1,17 @@
 /*
- * Decides whether a role or database belongs to a given Database object.
- * Invariant: a Database's roles are created in one transaction, each with a comment that names the
- * object, and its database is created with one of them as its owner. So the server itself records the ownership, which survives a failover, a clone
- * and a lost operator. Whoever came first keeps a name: neither a Database nor the cluster's manifest changes what belongs to another.
+ * A Database is the Kubernetes object by which a team asks for a database and its roles in a shared cluster. It must not take over those of another
+ * team. So this file decides which Database, the holder, owns a given role or database.
+ *
+ * Invariant: a Database's roles are created in one transaction, each with a comment that names the object, and its database is created with one of
+ * them as its owner. So the server itself records the ownership, which survives a failover, a clone and a lost operator. Whoever came first keeps a
+ * name: neither a Database nor the cluster's manifest changes what belongs to another.
  */
 import { preparedRoles } from '../databases/prepared.ts'
 import { databasesOf, type ServerFacts, usersOf } from '../databases/roles.ts'
 import type { ClusterSpec } from '../manifest/manifest.ts'
 import { type DatabaseRequest, databaseNameOf, type ObjectName } from './request.ts'
 
-/** Servers store this text, so it must never change. */
+/** The comment that marks a role as belonging to a Database. Servers store this text, so it must never change. */
 export const markOf = ({ namespace, name }: ObjectName): string => `operator.matriarch: Database ${namespace}/${name}`
 const MARK = /^operator\.matriarch: Database ([-a-z0-9]+)\/([-a-z0-9]+)$/
 

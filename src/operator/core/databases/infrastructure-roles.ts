@@ -28,16 +28,17 @@ export function infrastructureSources(settings: Settings): readonly JsonObject[]
 
 /**
  * Reads the roles from one entry of `infrastructureSources`.
- * @param described further details by role, from the ConfigMap that has the same name as the Secret
+ * @param detailsByRole further details by role, from the ConfigMap that has the same name as the Secret
  * @returns the roles, or a text that says what is wrong
  */
 export function infrastructureRoles(
   source: JsonObject,
   secret: Readonly<Record<string, string>>,
-  described: Readonly<Record<string, Json | undefined>>,
+  detailsByRole: Readonly<Record<string, Json | undefined>>,
 ): readonly InfrastructureRole[] | string {
   const entry = (key: string, suffix: string): string => secret[textAt(source, key) + suffix] ?? ''
   const numbers = Object.keys(secret).map((_, index) => String(index + 1))
+  // With `template`, the Secret holds several roles under numbered keys: `user1`, `password1`, `user2` and so on.
   const suffixes = source['template'] === true ? numbers.filter((number) => entry('userkey', number)) : ['']
   const roles = [
     ...suffixes.map((suffix) => ({
@@ -47,7 +48,7 @@ export function infrastructureRoles(
       flags: [],
       parameters: {},
     })),
-    ...Object.entries(described).map(([name, details]) => ({
+    ...Object.entries(detailsByRole).map(([name, details]) => ({
       name,
       password: secret[name] ?? '',
       memberOf: listAt(details, 'inrole').map(plainText),

@@ -30,19 +30,19 @@ export function withinPolicy(manifest: Manifest, settings: Settings): ManifestOu
     const message = `is ${manifest.name}: enable_team_id_clustername_prefix expects spec.teamId and "-" at its beginning`
     problems.push({ key: 'metadata.name', message })
   }
-  problems.push(...sharedSecrets({ ...manifest, spec }, settings))
+  problems.push(...secretNameClashes({ ...manifest, spec }, settings))
   if (problems.length > 0) return { kind: 'invalid', problems }
-  const most = settings.max_instances < 0 ? Number.POSITIVE_INFINITY : settings.max_instances
-  const instances = Math.min(most, Math.max(settings.min_instances, spec.instances))
+  const maxInstances = settings.max_instances < 0 ? Number.POSITIVE_INFINITY : settings.max_instances
+  const instances = Math.min(maxInstances, Math.max(settings.min_instances, spec.instances))
   const limited = `spec.numberOfInstances (min_instances and max_instances of the operator make it ${instances})`
   const { resources, notes } = boundResources(spec.resources, settings)
-  const { options, notes: ofLabels } = podOptionsWithin(spec.pod.options, settings)
+  const { options, notes: podOptionNotes } = podOptionsWithin(spec.pod.options, settings)
   const ignored = [
     ...manifest.ignored,
     ...(instances === spec.instances ? [] : [limited]),
     ...notes,
     ...dropped,
-    ...ofLabels,
+    ...podOptionNotes,
     ...withoutEffect(spec, settings),
   ]
   const pod = {
@@ -101,11 +101,11 @@ function withoutForbidden(spec: ClusterSpec, settings: Settings): { spec: Cluste
       `spec.userSecrets.${user} (expected a user of the application)`,
     ),
   )
-  const { parameters, notes: ofPooler } = settablePoolerParameters(spec.pooler?.parameters ?? {})
+  const { parameters, notes: poolerNotes } = settablePoolerParameters(spec.pooler?.parameters ?? {})
   const pooler = spec.pooler && { ...spec.pooler, parameters }
   return {
     spec: { ...spec, pod, pooler, users: new Map(users), userSecrets: new Map(userSecrets) },
-    notes: [...notes, ...ofPooler],
+    notes: [...notes, ...poolerNotes],
   }
 }
 
@@ -131,7 +131,7 @@ function boundResources(given: JsonObject, settings: Settings): { resources: Jso
 }
 
 /** These are the minimum values of PostgreSQL parameters. For a smaller value, the agents use their default instead. */
-const LEAST = {
+const PARAMETER_MINIMUMS = {
   max_connections: 25,
   max_wal_senders: 3,
   max_replication_slots: 4,
@@ -151,7 +151,7 @@ function overriddenParameters({ parameters, patroni }: ClusterSpec): readonly st
 
 /** Lists the fields that are valid but do nothing in this cluster, each with the reason. */
 function withoutEffect(spec: ClusterSpec, settings: Settings): readonly string[] {
-  const small = Object.entries(LEAST).filter(([name, least]) => Number(spec.parameters[name]) < least)
+  const small = Object.entries(PARAMETER_MINIMUMS).filter(([name, least]) => Number(spec.parameters[name]) < least)
   const users = usersOf(spec)
   const unrotated = [...spec.rotation].filter(
     ([user, way]) => way !== 'never' && (!users.has(user) || rotationWay(user, spec, settings) === 'never'),
@@ -159,7 +159,9 @@ function withoutEffect(spec: ClusterSpec, settings: Settings): readonly string[]
   const { primary, replica, sources } = spec.services
   const services = [primary, replica, ...Object.values(spec.pooler?.services ?? {})]
   const isUnfiltered = sources.length > 0 && services.some((service) => service?.type === 'NodePort')
-  const elsewhere = settings.enable_cross_namespace_secret ? [] : spec.prepared.filter((one) => one.secretNamespace)
+  const inOtherNamespace = settings.enable_cross_namespace_secret
+    ? []
+    : spec.prepared.filter((one) => one.secretNamespace)
   const lacksImage = spec.logicalBackup !== null && settings.logical_backup_docker_image === ''
   const unverified = spec.pod.secureConnections && spec.pod.verifiesServers === null ? whyUnverified(spec) : null
   return [
@@ -171,7 +173,7 @@ function withoutEffect(spec: ClusterSpec, settings: Settings): readonly string[]
       ? ['spec.bootstrapSQL (enable_database_access is false)']
       : []),
     ...(lacksImage ? ['spec.enableLogicalBackup (logical_backup_docker_image is not set)'] : []),
-    ...elsewhere.map(
+    ...inOtherNamespace.map(
       ({ name }) => `spec.preparedDatabases.${name}.secretNamespace (enable_cross_namespace_secret is false)`,
     ),
     ...small.map(([name, least]) => `spec.postgresql.parameters.${name} (expected at least ${least})`),
@@ -181,7 +183,7 @@ function withoutEffect(spec: ClusterSpec, settings: Settings): readonly string[]
 }
 
 /** Two users can end up with the same Secret, because `_` becomes `-` in a Secret's name. */
-function sharedSecrets(manifest: Manifest, settings: Settings): readonly FieldProblem[] {
+function secretNameClashes(manifest: Manifest, settings: Settings): readonly FieldProblem[] {
   const logins = [...usersOf(manifest.spec)].flatMap(([user, flags]) =>
     rightsOf(flags).includes('login') ? [user] : [],
   )

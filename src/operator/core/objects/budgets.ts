@@ -1,3 +1,7 @@
+/*
+ * The PodDisruptionBudgets of a cluster. They keep a node drain from evicting the leader, a pod in a critical operation, and in strict synchronous
+ * mode the last standby.
+ */
 import { isObject, type Json, type JsonObject } from '../../../cluster/text/json.ts'
 import { listAt, mapAt, textAt, valueAt } from '../fields.ts'
 import type { Manifest } from '../manifest/manifest.ts'

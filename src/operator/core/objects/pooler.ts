@@ -1,3 +1,7 @@
+/*
+ * Builds the Kubernetes objects of a connection pooler, for the primary or for the replicas. Each of its pods runs PgBouncer and `matriarch router`,
+ * which follows the members and points PgBouncer at the right server.
+ */
 import type { JsonObject } from '../../../cluster/text/json.ts'
 import { type AppliedPasswords, passwordAnnotation } from '../databases/applied-passwords.ts'
 import { mapAt } from '../fields.ts'
@@ -31,12 +35,12 @@ const INIT = ['/usr/bin/tini', '--']
 
 export const POOLER_LABELS = { application: 'db-connection-pooler' } as const
 
-type Named = Readonly<Record<'apiVersion' | 'kind' | 'namespace' | 'name', string>>
+type ObjectReference = Readonly<Record<'apiVersion' | 'kind' | 'namespace' | 'name', string>>
 
 export function poolerReferences(
   manifest: Pick<Manifest, 'namespace' | 'name'>,
   role: Role,
-): Readonly<Record<'deployment' | 'service' | 'budget', Named>> {
+): Readonly<Record<'deployment' | 'service' | 'budget', ObjectReference>> {
   const names = { namespace: manifest.namespace, name: poolerName(manifest.name, role) }
   return {
     deployment: { apiVersion: 'apps/v1', kind: 'Deployment', ...names },
@@ -48,6 +52,8 @@ export function poolerReferences(
 /**
  * Builds the Deployment with PgBouncer and a router, its Service and its disruption budget, if the manifest wants this pooler.
  * @param before the current Deployment, whose selector is immutable
+ * @param applied the state of the system passwords. A new `poolerChanges` replaces the pods, and `nextRouters` has the new router passwords during a
+ * rotation
  */
 export function poolerObjects(
   manifest: Manifest,
@@ -62,18 +68,18 @@ export function poolerObjects(
   const name = poolerName(manifest.name, role)
   const metadata = { name, namespace: manifest.namespace, labels: labelsOf(manifest, settings) }
   // Pooler pods must not have the cluster's labels, because agents treat every pod with those labels as a member.
-  const own = { ...POOLER_LABELS, 'connection-pooler': name }
-  const matchLabels = before ? mapAt(before, 'spec', 'selector', 'matchLabels') : own
+  const poolerLabels = { ...POOLER_LABELS, 'connection-pooler': name }
+  const matchLabels = before ? mapAt(before, 'spec', 'selector', 'matchLabels') : poolerLabels
   // A restart of the cluster leaves the pooler running, because it holds the clients' connections meanwhile.
   const { [RESTARTED_AT]: _, ...annotations } = pod.annotations
-  const isCurrent = hasCurrentDefaults(manifest, before && mapAt(before, 'spec', 'template'))
-  const ofRouter = routerPasswords(manifest.name, applied?.nextRouters)
+  const hasNewerDefaults = hasCurrentDefaults(manifest, before && mapAt(before, 'spec', 'template'))
+  const routerVariables = routerPasswords(manifest.name, applied?.nextRouters)
   const template = {
     metadata: {
-      labels: { ...matchLabels, ...own },
+      labels: { ...matchLabels, ...poolerLabels },
       annotations: {
         ...annotations,
-        ...(isCurrent ? CURRENT_DEFAULTS : {}),
+        ...(hasNewerDefaults ? CURRENT_DEFAULTS : {}),
         ...passwordAnnotation(applied?.poolerChanges ?? 0),
       },
     },
@@ -82,12 +88,12 @@ export function poolerObjects(
       enableServiceLinks: false,
       terminationGracePeriodSeconds: Math.ceil((durationMs(settings.pod_terminate_grace_period) ?? 300_000) / 1000),
       securityContext: podSecurity({ platformAssignsUser: pod.platformAssignsUser }),
-      ...affinity(manifest, settings, own),
+      ...affinity(manifest, settings, poolerLabels),
       tolerations: pod.tolerations,
       containers: [
         {
-          ...container(manifest, settings, pooler, role, ofRouter),
-          command: isCurrent ? [...INIT, ...COMMAND] : COMMAND,
+          ...container(manifest, settings, pooler, role, routerVariables),
+          command: hasNewerDefaults ? [...INIT, ...COMMAND] : COMMAND,
         },
       ],
       volumes: [...SCRATCH.volumes, ...tlsFiles(manifest).volumes, ...poolerRestTls(manifest).volumes],
@@ -108,13 +114,16 @@ export function poolerObjects(
         template: withPodOptions(template, pod.options),
       },
     },
-    clientService(manifest, settings, { name, role, service, isBalanced, selector: own }),
+    clientService(manifest, settings, { name, role, service, isBalanced, selector: poolerLabels }),
     {
       apiVersion: 'policy/v1',
       kind: 'PodDisruptionBudget',
       metadata,
       // Only one pod may be unavailable, so a drain waits while another pod of this pooler is not ready.
-      spec: { maxUnavailable: settings.enable_pod_disruption_budget ? 1 : '100%', selector: { matchLabels: own } },
+      spec: {
+        maxUnavailable: settings.enable_pod_disruption_budget ? 1 : '100%',
+        selector: { matchLabels: poolerLabels },
+      },
     },
   ]
 }
@@ -139,7 +148,7 @@ function container(
   settings: Settings,
   pooler: PoolerSpec,
   role: Role,
-  ofRouter: readonly JsonObject[],
+  routerVariables: readonly JsonObject[],
 ): JsonObject {
   const tls = tlsFiles(manifest)
   const rest = poolerRestTls(manifest)
@@ -163,7 +172,7 @@ function container(
     env: [
       ...[...values, ...tls.variables, ...rest.variables].map(([name, value]) => ({ name, value })),
       { name: 'POOLER_PASSWORD', valueFrom: secret(secretOf(manifest, pooler.user, settings), 'password') },
-      ...ofRouter,
+      ...routerVariables,
     ],
     resources: withDefaultResources(pooler.resources, settings, 'connection_pooler_default'),
     volumeMounts: [...SCRATCH.mounts, ...tls.mounts, ...rest.mounts],

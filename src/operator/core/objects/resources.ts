@@ -36,6 +36,7 @@ export function withDefaultResources(
 /** Zalando's default of 100Mi is for PgBouncer alone; our pods also run the router. */
 const POOLER_MEMORY = '256Mi'
 
+/** For `set_memory_request_to_limit`: raises the request to the limit, or to `max_memory_request` if that is lower. */
 function raisedRequest(request: string, limit: string, { max_memory_request: most }: Settings): string {
   const wanted = amountOf(most) > 0 && amountOf(most) < amountOf(limit) ? most : limit
   return amountOf(wanted) > (amountOf(request) || 0) ? wanted : request

@@ -5,7 +5,7 @@ import { memberKeyOf } from '../member-key.ts'
 import { labelsOf, podsService, ROLE, type Role, replicaService, roleLabels } from '../names.ts'
 import type { Settings } from '../settings.ts'
 
-const NOBODY = '127.0.0.1/32'
+const NO_CLIENT_RANGE = '127.0.0.1/32'
 
 /**
  * Builds the Services for the primary, for the replicas, and for routers that discover members. With Endpoints as the DCS, a fourth one keeps
@@ -20,7 +20,7 @@ export function services(
   const { primary, replica } = spec.services
   // With Endpoints as the DCS, the agents write the leader's address themselves, and a selector would overwrite it.
   const selector = settings.kubernetes_use_configmaps ? roleLabels(manifest, settings, 'primary') : null
-  const everyPod = {
+  const headlessSpec = {
     clusterIP: 'None',
     publishNotReadyAddresses: true,
     selector: labelsOf(manifest, settings),
@@ -42,10 +42,10 @@ export function services(
       isBalanced: settings.enable_replica_load_balancer,
       selector: roleLabels(manifest, settings, 'replica'),
     }),
-    object(manifest, settings, podsService(name), {}, everyPod),
+    serviceObject(manifest, settings, podsService(name), {}, headlessSpec),
     ...(settings.kubernetes_use_configmaps
       ? []
-      : [object(manifest, settings, `${name}-config`, {}, { clusterIP: 'None' })]),
+      : [serviceObject(manifest, settings, `${name}-config`, {}, { clusterIP: 'None' })]),
   ]
 }
 
@@ -67,7 +67,7 @@ interface ClientService {
   readonly name: string
   readonly role: Role
   readonly service: ServiceSpec
-  /** The Service is a load balancer unless the manifest says otherwise. */
+  /** Whether the operator's settings make this Service a load balancer. A type in the manifest overrides that. */
   readonly isBalanced: boolean
   readonly selector: JsonObject | null
   readonly ignoresReadiness?: boolean
@@ -89,7 +89,7 @@ export function clientService(
   }
   const { sources } = manifest.spec.services
   const labels = { [settings.pod_role_label]: ROLE[role] }
-  return object(
+  return serviceObject(
     manifest,
     settings,
     name,
@@ -107,7 +107,9 @@ export function clientService(
       ],
       ...(type === 'LoadBalancer' ? { externalTrafficPolicy: settings.external_traffic_policy } : {}),
       // Without source ranges Kubernetes opens a load balancer to all addresses, so the default admits none.
-      ...(type === 'LoadBalancer' ? { loadBalancerSourceRanges: sources.length > 0 ? sources : [NOBODY] } : {}),
+      ...(type === 'LoadBalancer'
+        ? { loadBalancerSourceRanges: sources.length > 0 ? sources : [NO_CLIENT_RANGE] }
+        : {}),
       ...(selector ? { selector } : {}),
       ...(ignoresReadiness ? { publishNotReadyAddresses: true } : {}),
     },
@@ -126,7 +128,7 @@ function dnsName({ namespace, spec }: Manifest, settings: Settings, service: str
     .toLowerCase()
 }
 
-function object(
+function serviceObject(
   manifest: Manifest,
   settings: Settings,
   name: string,

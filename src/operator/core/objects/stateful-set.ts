@@ -55,7 +55,10 @@ export function statefulSet(manifest: Manifest, settings: Settings, facts: State
   }
 }
 
-/** Kubernetes deletes claims regardless of deletion protection, so a protected cluster retains them. So does a cluster that is or will be stopped. */
+/**
+ * Kubernetes deletes volume claims regardless of the cluster's deletion protection (`isGuarded`), so a protected cluster retains them. So does a
+ * cluster that is or will be scaled to 0.
+ */
 function claimRetention({ spec, isGuarded }: Manifest, settings: Settings, replicas: number): JsonObject {
   const policy = (key: string, isSafe: boolean): string =>
     isSafe && settings.persistent_volume_claim_retention_policy[key] === 'delete' ? 'Delete' : 'Retain'
@@ -67,11 +70,14 @@ function claimRetention({ spec, isGuarded }: Manifest, settings: Settings, repli
 
 function podTemplate(manifest: Manifest, settings: Settings, facts: StatefulSetFacts): JsonObject {
   const { pod, team } = manifest.spec
+  // A cluster that was created with the operator's first set of defaults keeps those, because the newer ones would change its template.
   const hasNewDefaults = hasCurrentDefaults(manifest, facts.before)
   const running = ['containers', 'initContainers'].flatMap((key) => listAt(facts.before, 'spec', key))
-  const completed = (container: JsonObject): JsonObject => {
-    const isBare = running.some((one) => textAt(one, 'name') === container['name'] && !mapAt(one)['securityContext'])
-    if (!hasNewDefaults) return withSecurity(container, isBare)
+  const withContainerDefaults = (container: JsonObject): JsonObject => {
+    const runsWithoutSecurityContext = running.some(
+      (one) => textAt(one, 'name') === container['name'] && !mapAt(one)['securityContext'],
+    )
+    if (!hasNewDefaults) return withSecurity(container, runsWithoutSecurityContext)
     const resources = withDefaultResources(mapAt(container, 'resources'), settings, 'default')
     return withSecurity({ ...container, resources }, false)
   }
@@ -81,7 +87,11 @@ function podTemplate(manifest: Manifest, settings: Settings, facts: StatefulSetF
     ...(team ? { team } : {}),
   }
   const image = manifest.spec.image ?? settings.docker_image
-  const { containers: sidecars, volumes, mounts } = additions(withKeysVolume(manifest, image, facts.before), settings)
+  const {
+    containers: sidecars,
+    volumes,
+    mounts,
+  } = sidecarsAndVolumes(withKeysVolume(manifest, image, facts.before), settings)
   const postgres: JsonObject = {
     name: 'postgres',
     image,
@@ -135,10 +145,10 @@ function podTemplate(manifest: Manifest, settings: Settings, facts: StatefulSetF
         labelsOf(manifest, settings),
         !settings.pod_antiaffinity_preferred_during_scheduling,
       ),
-      containers: [postgres, ...sidecars.map(completed), ...exporterContainer(manifest, settings)].map((one) =>
-        withRestProbes(one, manifest),
+      containers: [postgres, ...sidecars.map(withContainerDefaults), ...exporterContainer(manifest, settings)].map(
+        (one) => withRestProbes(one, manifest),
       ),
-      ...(pod.initContainers.length > 0 ? { initContainers: pod.initContainers.map(completed) } : {}),
+      ...(pod.initContainers.length > 0 ? { initContainers: pod.initContainers.map(withContainerDefaults) } : {}),
       volumes,
       ...(pod.tolerations.length > 0 ? { tolerations: pod.tolerations } : {}),
       ...(pod.spread.length > 0
@@ -166,7 +176,7 @@ export function environmentSources({ name, spec }: Manifest, settings: Settings)
   ]
 }
 
-interface Additions {
+interface SidecarsAndVolumes {
   readonly containers: readonly JsonObject[]
   readonly volumes: readonly Json[]
   /** These are the mounts of the PostgreSQL container. */
@@ -177,7 +187,7 @@ interface Additions {
  * Builds the sidecars and volumes. An additional volume goes to PostgreSQL unless it has `targetContainers`. Every sidecar mounts the data and
  * the WAL.
  */
-function additions(manifest: Manifest, settings: Settings): Additions {
+function sidecarsAndVolumes(manifest: Manifest, settings: Settings): SidecarsAndVolumes {
   const { pod, volume } = manifest.spec
   const data = {
     name: 'pgdata',

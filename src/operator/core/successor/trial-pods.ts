@@ -1,20 +1,20 @@
 /*
- * No dry run tells whether a node takes a pod and can pull its images, so a trial pod asks the scheduler and a kubelet. It has the new images and
- * placement, and runs only `true`.
- * The first trial pod goes to a member's node, and requests only what the member's new pod, its "successor", needs beyond the old one. If that node
- * refuses it, a second trial pod of the full size may go to any node. Both stay while they are pending, so an autoscaler sees the second, and room
- * that becomes free ends the wait. For a single member the second pulls no image, so a pod without requests tries new images before it, on any
- * node. Invariant: a trial holds a change back only for a reason that would also stop the successor.
+ * A rolling update deletes a member's pod, and the member stays down if no node takes the new pod (its successor) or can pull its images. No dry run
+ * can tell that beforehand. So the operator first starts trial pods, which have the new images and placement, and run only `true`:
+ * 1. `here` goes to a member's node, and requests only what the successor needs beyond the old pod. If the node takes it, it alone decides.
+ * 2. `anywhere` has no requests, and tests only new images. It is needed only for a single member, whose next trial pulls no image.
+ * 3. `elsewhere` has the full size, and may go to any node.
+ *
+ * Pending trial pods stay, so that an autoscaler sees them, and room that becomes free ends the wait.
+ *
+ * Invariant: a trial holds a change back only for a reason that would also stop the successor.
  */
 import type { Json, JsonObject } from '../../../cluster/text/json.ts'
 import { listAt, mapAt, textAt, valueAt } from '../fields.ts'
 import { podTrouble } from '../steps/pod-trouble.ts'
 import { containersOf, shareOf } from './quota.ts'
 
-/**
- * The three trial pods: `here` goes to a member's node, `anywhere` has no requests and tries only the images, and `elsewhere` has the full size and
- * may go to any node.
- */
+/** Names one of the three trial pods. */
 export type Place = 'here' | 'anywhere' | 'elsewhere'
 
 /** Each value is the trial pod, or Kubernetes' reason for not creating it. */
@@ -81,15 +81,19 @@ export interface TrialPlan {
 /** @returns the specs to try in order, because a quota may have no room for the first */
 export function trialSpecs(place: Place, plan: TrialPlan): readonly JsonObject[] {
   const { template, before, node, claims } = plan
-  const whole = requestsOf(template)
+  const fullRequests = requestsOf(template)
   const own = mapAt(template, 'spec', 'affinity', 'nodeAffinity')
   if (place === 'anywhere') return [{ ...specOf(plan, {}), affinity: { nodeAffinity: own } }]
   if (place === 'elsewhere') {
     // No container mounts these volumes, so they only guide the scheduler.
     const volumes = claims.map((claimName, i) => ({ name: `claim-${i}`, persistentVolumeClaim: { claimName } }))
-    return [whole, {}].map((requests) => ({ ...specOf(plan, requests), affinity: { nodeAffinity: own }, volumes }))
+    return [fullRequests, {}].map((requests) => ({
+      ...specOf(plan, requests),
+      affinity: { nodeAffinity: own },
+      volumes,
+    }))
   }
-  const growth = Object.entries(whole).map(([name, amount]) => [name, amount - shareOf(before, name)] as const)
+  const growth = Object.entries(fullRequests).map(([name, amount]) => [name, amount - shareOf(before, name)] as const)
   const terms = listAt(own, REQUIRED, 'nodeSelectorTerms')
   const onNode = { key: 'metadata.name', operator: 'In', values: [node] }
   const nodeSelectorTerms = (terms.length > 0 ? terms : [{}]).map((term) => ({
@@ -131,18 +135,19 @@ function resourcesOf(requests: Readonly<Record<string, number>>): JsonObject {
   return { requests: amounts({}), limits: amounts(LEAST_LIMITS) }
 }
 
+/** Goes through the three trial pods in their order, and returns the verdict or the next one to start. */
 export function judgeTrials(
   { here, anywhere, elsewhere }: Trials,
   { template, before, claims }: Omit<TrialPlan, 'node'>,
   nowMs: number,
 ): TrialVerdict {
   if (here === undefined && elsewhere === undefined) return { kind: 'start', place: 'here' }
-  const first = typeof here === 'object' ? here : null
-  if (first && !isUnschedulable(first)) return judgeStart(first, nowMs)
+  const herePod = typeof here === 'object' ? here : null
+  if (herePod && !isUnschedulable(herePod)) return judgeStart(herePod, nowMs)
   if (claims.length > 0 && imagesOf(template).join() !== imagesOf(before).join()) {
     if (anywhere === undefined) return { kind: 'start', place: 'anywhere' }
-    const ofImages = typeof anywhere === 'string' || isUnschedulable(anywhere) ? null : judgeStart(anywhere, nowMs)
-    if (ofImages && ofImages.kind !== 'passed') return ofImages
+    const imageVerdict = typeof anywhere === 'string' || isUnschedulable(anywhere) ? null : judgeStart(anywhere, nowMs)
+    if (imageVerdict && imageVerdict.kind !== 'passed') return imageVerdict
   }
   if (elsewhere === undefined) return { kind: 'start', place: 'elsewhere' }
   if (typeof elsewhere === 'string') return { kind: 'unknown', reason: elsewhere }
@@ -152,8 +157,9 @@ export function judgeTrials(
   if (!isUnschedulable(elsewhere)) return judgeStart(elsewhere, nowMs)
   const reason = podTrouble(elsewhere) ?? ''
   // The member's new pod may still fit: into the place of its old pod, or by preempting other pods.
-  const mayFit = first ? /Too many pods/.test(podTrouble(first) ?? '') : /Insufficient|Too many pods/.test(reason)
+  const mayFit = herePod ? /Too many pods/.test(podTrouble(herePod) ?? '') : /Insufficient|Too many pods/.test(reason)
   const [next, present] = [template, before].map((one) => textAt(one, 'spec', 'priorityClassName'))
+  // The trial pod has the old priority class, so its refusal proves nothing for a successor with another one.
   return mayFit || next !== present ? { kind: 'unknown', reason } : refusal(elsewhere, reason, nowMs)
 }
 
@@ -170,6 +176,7 @@ function refusal(pod: JsonObject, reason: string, nowMs: number): TrialVerdict {
   return { kind: ageMs(pod, nowMs) >= REFUSED_AFTER_MS ? 'refused' : 'pending', reason }
 }
 
+/** Judges a trial pod that the scheduler has not refused. It has passed once the kubelet has pulled all its images. */
 function judgeStart(pod: JsonObject, nowMs: number): TrialVerdict {
   const containers = listAt(pod, 'status', 'containerStatuses')
   const waitsFor = (container: Json): string => textAt(container, 'state', 'waiting', 'reason')

@@ -6,9 +6,11 @@ import { CONTROL_FILE_MINIMA } from '../wanted/control-file-minima.ts'
 import { type Parameters, valueOf } from '../wanted/parameters.ts'
 
 /*
- * Plans the fallback to the last good parameters after a failed start.
- * Invariant: a fallback gives the server only values that it has already run with. Apart from `CHECKED_AT_START`, it covers only parameters that
- * need a restart, so it does not undo a change that a reload has applied, such as a new archive_command.
+ * A changed parameter, such as too large a shared_buffers, can keep PostgreSQL from starting. The agent then falls back to the values of the last
+ * successful start, the "last good" ones. This file plans which parameters do.
+ *
+ * Invariant: a fallback gives the server only values that it has already run with. Apart from `CHECKED_AT_START`, it covers only parameters that need
+ * a restart, so it does not undo a change that a reload has applied, such as a new archive_command.
  */
 
 /** A row of pg_settings of a server that has started. */
@@ -34,11 +36,11 @@ export const CHECKED_AT_START: readonly string[] = [
  * These parameters never fall back. With an old value the server could admit clients that the new value rejects, acknowledge a commit too early,
  * or use another server's files.
  */
-const NEVER =
+const NEVER_FALL_BACK =
   /^(listen_addresses|port|unix_socket_.*|bonjour.*|ssl.*|krb_.*|(hba|ident|hosts|config)_file|synchronous_.*|data_directory|cluster_name|hot_standby)$/
 
 export function mayFallBack(name: string): boolean {
-  return !NEVER.test(name) && !isRecoverySetting(name)
+  return !NEVER_FALL_BACK.test(name) && !isRecoverySetting(name)
 }
 
 /**

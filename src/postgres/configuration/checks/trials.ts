@@ -8,21 +8,25 @@ import { printSettings } from '../files/layout.ts'
 const RETRY_MS = 60_000
 
 /**
- * Tests settings by letting the program `postgres` read them before a server gets them. The settings are passed in a separate file, so a fault in
- * the user's files cannot change the answer, and no secret shows in the process list.
+ * One invalid line in postgresql.conf can keep a server from starting. So this tests settings by letting the program `postgres` read them before a
+ * server gets them. The settings are passed in a separate file, so a fault in the user's files cannot change the answer, and no secret shows in the
+ * process list.
  */
 export class Trials {
   readonly #parts: Pick<Context, 'clock' | 'commands'>
-  readonly #fitsData: (signal: AbortSignal) => Promise<boolean>
+  readonly #matchesDataVersion: (signal: AbortSignal) => Promise<boolean>
   /** The answers of the `postgres` program. Each key consists of a setting's name and its value. */
   readonly #answers = new Map<string, Trial>()
-  #isAsking = false
+  #isTrialRunning = false
   /** When a trial last ended without an answer. */
   #failedAt: Instant | null = null
 
-  /** @param fitsData whether the program has the major version of the data, without which its answers mean nothing */
-  constructor(parts: Pick<Context, 'clock' | 'commands'>, fitsData: (signal: AbortSignal) => Promise<boolean>) {
-    this.#fitsData = fitsData
+  /** @param matchesDataVersion whether the program has the major version of the data, without which its answers mean nothing */
+  constructor(
+    parts: Pick<Context, 'clock' | 'commands'>,
+    matchesDataVersion: (signal: AbortSignal) => Promise<boolean>,
+  ) {
+    this.#matchesDataVersion = matchesDataVersion
     this.#parts = parts
   }
 
@@ -38,19 +42,19 @@ export class Trials {
    */
   async of(settings: readonly Setting[], waitMs: number, signal: AbortSignal): Promise<ReadonlyMap<string, Trial>> {
     const answerTo = (one: Setting): Trial | undefined => this.#answers.get(keyOf(one))
-    const open = settings.filter((one) => answerTo(one) === undefined)
+    const untried = settings.filter((one) => answerTo(one) === undefined)
     const { clock } = this.#parts
     const isBackingOff = this.#failedAt !== null && elapsedMs(this.#failedAt, clock.now()) < RETRY_MS
-    if (open.length > 0 && !this.#isAsking && !isBackingOff) {
-      this.#isAsking = true
+    if (untried.length > 0 && !this.#isTrialRunning && !isBackingOff) {
+      this.#isTrialRunning = true
       const accepted = settings.filter((one) => answerTo(one) === 'accepted')
-      const asking = this.#fitsData(signal)
-        .then((fits) => (fits ? this.#bisect(accepted, open, signal) : undefined))
+      const asking = this.#matchesDataVersion(signal)
+        .then((fits) => (fits ? this.#bisect(accepted, untried, signal) : undefined))
         // Without an answer, the built-in table of parameters decides alone.
         .catch(() => undefined)
         .finally(() => {
-          this.#isAsking = false
-          if (open.some((one) => answerTo(one) === undefined)) this.#failedAt = clock.now()
+          this.#isTrialRunning = false
+          if (untried.some((one) => answerTo(one) === undefined)) this.#failedAt = clock.now()
         })
       await inTime(clock, waitMs, asking)
     }
@@ -63,18 +67,18 @@ export class Trials {
   }
 
   /**
-   * Finds the refused settings of `open` by bisection, because not every error names its setting, and some values are refused only together.
-   * @param accepted settings that the `postgres` program accepts together; the accepted ones of `open` are appended
+   * Finds the refused settings of `untried` by bisection, because not every error names its setting, and some values are refused only together.
+   * @param accepted settings that the `postgres` program accepts together; the accepted ones of `untried` are appended
    */
-  async #bisect(accepted: Setting[], open: readonly Setting[], signal: AbortSignal): Promise<void> {
-    const answer = await this.#try([...accepted, ...open], signal)
-    if (answer !== 'accepted' && open.length > 1) {
-      await this.#bisect(accepted, open.slice(0, open.length >> 1), signal)
-      return this.#bisect(accepted, open.slice(open.length >> 1), signal)
+  async #bisect(accepted: Setting[], untried: readonly Setting[], signal: AbortSignal): Promise<void> {
+    const answer = await this.#try([...accepted, ...untried], signal)
+    if (answer !== 'accepted' && untried.length > 1) {
+      await this.#bisect(accepted, untried.slice(0, untried.length >> 1), signal)
+      return this.#bisect(accepted, untried.slice(untried.length >> 1), signal)
     }
-    if (answer === 'accepted') accepted.push(...open)
+    if (answer === 'accepted') accepted.push(...untried)
     else if ((await this.#try(accepted, signal)) !== 'accepted') throw new Error('postgres fails for another reason')
-    for (const one of open) this.#answers.set(keyOf(one), answer)
+    for (const one of untried) this.#answers.set(keyOf(one), answer)
   }
 
   async #try(settings: readonly Setting[], signal: AbortSignal): Promise<Trial> {

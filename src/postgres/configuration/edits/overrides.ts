@@ -13,7 +13,7 @@ import { valueOf } from '../wanted/parameters.ts'
  * Queries the settings made by ALTER SYSTEM. The paths of the access files come from pg_file_settings, because the server resolves them at its
  * start, after which pg_settings no longer shows their source.
  */
-const ALTERED = `SELECT pg_catalog.lower(name) AS name, setting FROM ${SERVER_SETTINGS} s
+const ALTER_SYSTEM_QUERY = `SELECT pg_catalog.lower(name) AS name, setting FROM ${SERVER_SETTINGS} s
 WHERE sourcefile LIKE '%/postgresql.auto.conf'
 UNION SELECT name, setting FROM pg_catalog.pg_file_settings
 WHERE sourcefile LIKE '%/postgresql.auto.conf' AND name IN ('hba_file', 'ident_file', 'hosts_file') ORDER BY 1`
@@ -24,17 +24,19 @@ const ACCESS_PARAMETERS = [
   ['hosts_file', 'pg_hosts.conf'],
 ] as const
 
-type Altered = ReadonlyMap<string, string>
+type AlterSystemValues = ReadonlyMap<string, string>
 type OverrideParts = Pick<RunningParts, 'clock' | 'files' | 'log' | 'problems' | 'server' | 'settings' | 'sql'>
 
 /**
- * postgresql.auto.conf (ALTER SYSTEM) takes precedence over the agent's file. `synchronous_standby_names` is removed from it in
- * synchronous mode, except in a pause. Other overrides may be deliberate: they stay, and idle-edits.ts reports them.
+ * Watches for ALTER SYSTEM, whose postgresql.auto.conf takes precedence over the agent's file. A `synchronous_standby_names` there would defeat
+ * synchronous mode, so the agent removes it, except in a pause. Other overrides may be deliberate, so they stay. The unsafe ones are reported here,
+ * and the rest by idle-edits.ts.
  */
 export class Overrides {
   readonly #parts: OverrideParts
   #lastCheckKey = ''
-  #undoFailedAt: string | null = null
+  /** The server's configuration load time after an attempt to remove `synchronous_standby_names` that had no effect. */
+  #failedRemovalLoadedAt: string | null = null
   /** A pause has kept the agent from removing `synchronous_standby_names`. */
   isKeptInPause = false
 
@@ -44,8 +46,9 @@ export class Overrides {
 
   /** Looks for a `synchronous_standby_names` from ALTER SYSTEM. A new agent calls this before its first write of the files, which would remove it. */
   async adopt(signal: AbortSignal): Promise<void> {
-    const altered = this.#parts.files.state.isReadElsewhere ? null : await this.#altered(signal)
-    if (altered) this.#noteSyncOverride(altered)
+    // `isReadElsewhere`: the server was not started by the agent, and reads another postgresql.conf than the agent's.
+    const altered = this.#parts.files.state.isReadElsewhere ? null : await this.#readAlterSystem(signal)
+    if (altered) this.#recordSyncOverride(altered)
   }
 
   /** Looks for settings made by ALTER SYSTEM, once after each reload. @param loadedAt when the server last read its files */
@@ -58,42 +61,48 @@ export class Overrides {
       files.state.customBootstrap
     )
       return
-    let altered = await this.#altered(signal)
+    let altered = await this.#readAlterSystem(signal)
     if (!altered) return
     this.#lastCheckKey = this.#checkKey(loadedAt)
-    const isOverridden = this.#noteSyncOverride(altered)
+    const isOverridden = this.#recordSyncOverride(altered)
     this.isKeptInPause = isOverridden && (await files.scopeOf('repair')) === 'nothing'
     if (isOverridden && !this.isKeptInPause) {
       await this.#removeSyncNames(signal)
       const reloadedAt = await configurationLoadedAt(sql, signal)
-      altered = await this.#altered(signal)
+      altered = await this.#readAlterSystem(signal)
       // Removing `synchronous_standby_names` has had no effect, so the agent makes no further attempt before the next reload.
-      if (altered && this.#foreignSyncNames(altered) !== null) this.#undoFailedAt = reloadedAt
+      if (altered && this.#conflictingSyncNames(altered) !== null) this.#failedRemovalLoadedAt = reloadedAt
     }
     if (altered) this.#report(altered)
   }
 
-  /** A check is repeated when this key changes. The reload of a failed removal does not change it, or each check would cause the next. */
+  /**
+   * `check` runs again when this key changes: after a reload, or a change of the synchronous mode or of the pause. The agent's own reload after a
+   * failed removal does not count, or each check would cause the next.
+   */
   #checkKey(loadedAt: string): string {
     const settings = this.#parts.settings()
-    return loadedAt === this.#undoFailedAt ? this.#lastCheckKey : `${syncMode(settings)} ${settings.paused} ${loadedAt}`
+    return loadedAt === this.#failedRemovalLoadedAt
+      ? this.#lastCheckKey
+      : `${syncMode(settings)} ${settings.paused} ${loadedAt}`
   }
 
-  async #altered(signal: AbortSignal): Promise<Altered | null> {
-    const rows = await this.#parts.sql.rows(ALTERED, [], signal)
+  async #readAlterSystem(signal: AbortSignal): Promise<AlterSystemValues | null> {
+    const rows = await this.#parts.sql.rows(ALTER_SYSTEM_QUERY, [], signal)
     return rows && new Map(rows.map((row) => [textColumn(row, 'name'), textColumn(row, 'setting')]))
   }
 
   /** The `synchronous_standby_names` from ALTER SYSTEM, if the mode is synchronous and the agent wants another value. */
-  #foreignSyncNames(altered: Altered): string | null {
+  #conflictingSyncNames(altered: AlterSystemValues): string | null {
     const { files, settings } = this.#parts
     const value = altered.get(SYNC_NAMES)
     if (value === undefined || syncMode(settings()) === 'off') return null
     return value === (valueOf(files.inForce.parameters, SYNC_NAMES) ?? '') ? null : value
   }
 
-  #noteSyncOverride(altered: Altered): boolean {
-    const value = this.#foreignSyncNames(altered)
+  /** Returns whether ALTER SYSTEM overrides `synchronous_standby_names`. On a primary, that value is also recorded in the configuration's state. */
+  #recordSyncOverride(altered: AlterSystemValues): boolean {
+    const value = this.#conflictingSyncNames(altered)
     if (value !== null && roleClass(this.#parts.server.role) === 'primary')
       this.#parts.files.state.noteSyncOverride(value)
     return value !== null
@@ -110,13 +119,13 @@ export class Overrides {
     }
   }
 
-  #report(altered: Altered): void {
+  #report(altered: AlterSystemValues): void {
     const { files, log, problems, settings } = this.#parts
     const { parameters } = files.inForce
     const isLocalCommit = ['off', 'local'].includes(altered.get('synchronous_commit') ?? '')
     // These overrides are reported as a problem, because they defeat synchronous mode or the configured access rules.
     const unsafe = [
-      ...(this.#foreignSyncNames(altered) === null ? [] : [`${SYNC_NAMES} (synchronous mode is not in force)`]),
+      ...(this.#conflictingSyncNames(altered) === null ? [] : [`${SYNC_NAMES} (synchronous mode is not in force)`]),
       ...(isLocalCommit && syncMode(settings()) !== 'off' ? ['synchronous_commit (commits wait for no standby)'] : []),
       ...ACCESS_PARAMETERS.filter(
         ([name, file]) => altered.has(name) && managedLines(file, files.config(), parameters),

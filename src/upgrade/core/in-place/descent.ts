@@ -1,5 +1,7 @@
 /*
- * Decides whether the primary of the partner site has this cluster's data, although an in-place upgrade has given it another system identifier.
+ * A standby cluster must replace its data only with a copy of the same database, which the system identifier usually proves. But an in-place upgrade
+ * (pg_upgrade) of the other site, its partner, gives that site a new identifier. This file decides whether the partner's data descend from this
+ * cluster's.
  *
  * Invariant: only the record of an in-place upgrade is proof. The agent that runs pg_upgrade checks the old identifier against its data, and reads
  * the new one from the result. A record counts only if the server has the system identifier that the record names for its present phase, so a record
@@ -20,6 +22,7 @@ export function savedRecord(text: string): InPlaceRecord | null {
   return isObject(document) ? inPlaceRecordOf(document) : null
 }
 
+/** A cluster's system identifier, and the record of its last in-place upgrade, which has the identifiers of the `old` and the `new` data. */
 export interface Lineage {
   readonly system: string | null
   readonly record: InPlaceRecord | null
@@ -30,11 +33,12 @@ export function descent(own: Lineage, { system, record }: Lineage): InPlaceRecor
   if (!record || generationInForce(record).system !== system)
     return 'it has no record of an in-place upgrade to these data'
   if (record.phase === 'starting' || record.phase === 'returning') return 'its upgrade or rollback has not ended yet'
-  // The lists of members are cleared, because they name the partner's members.
+  // `kept` and `ready` are cleared, because they name the partner's members.
   const adopted = { ...record, kept: null, ready: [], adopted: true } as const
   const isUpgraded = record.new.system === system
-  const left = isUpgraded ? record.old : record.new
-  if (left.system === own.system && (isUpgraded || record.phase === 'returned')) return adopted
+  // The partner has left these data behind: the old ones by its upgrade, or the new ones by a rollback (the phase `returned`).
+  const givenUp = isUpgraded ? record.old : record.new
+  if (givenUp.system === own.system && (isUpgraded || record.phase === 'returned')) return adopted
   // The partner has rolled back the upgrade that this cluster has followed, and has begun another from the same data.
   const followed = own.record?.new.system === own.system ? own.record : null
   if (followed?.old.system === record.old.system && followed.step < record.step)

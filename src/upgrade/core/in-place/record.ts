@@ -1,3 +1,8 @@
+/*
+ * An in-place major upgrade runs pg_upgrade on the leader's own data. `matriarchctl` and all agents coordinate it through one record in the dynamic
+ * configuration. Its phases go from `preparing` through `converting`, `starting` and `upgraded` to `finished`. An abort ends in `called off`, and a
+ * rollback goes through `returning` to `returned`.
+ */
 import { isObject, type Json, type JsonObject } from '../../../cluster/text/json.ts'
 
 /** The key of the record in the dynamic configuration. */
