@@ -10,27 +10,27 @@ const LINE_BYTES = 1200
  * asked.
  */
 export class WatchedProcess {
-  readonly #one: ProcessIdentity
+  readonly #identity: ProcessIdentity
   readonly #line = Buffer.alloc(LINE_BYTES)
   readonly #childrenPath: string
   #file: number | null = null
   #children: number | null = null
 
-  constructor(one: ProcessIdentity, root = '/proc') {
-    this.#one = one
-    this.#childrenPath = `${root}/${one.pid}/task/${one.pid}/children`
+  constructor(identity: ProcessIdentity, root = '/proc') {
+    this.#identity = identity
+    this.#childrenPath = `${root}/${identity.pid}/task/${identity.pid}/children`
     try {
-      this.#file = openSync(`${root}/${one.pid}/stat`, 'r')
+      this.#file = openSync(`${root}/${identity.pid}/stat`, 'r')
     } catch {
       return
     }
-    if (parseStat(this.#read() ?? '')?.startTicks !== one.startTicks) this.close()
+    if (parseStat(this.#read() ?? '')?.startTicks !== identity.startTicks) this.close()
   }
 
   isAlive(): boolean {
-    const now = this.#read()
-    if (now === null) return isSameProcessAlive(this.#one)
-    return !isDead({ state: now[now.lastIndexOf(')') + 2] ?? '?' })
+    const statLine = this.#read()
+    if (statLine === null) return isSameProcessAlive(this.#identity)
+    return !isDead({ state: statLine[statLine.lastIndexOf(')') + 2] ?? '?' })
   }
 
   /** `false` only if the kernel lists no child of this single-threaded process. Some kernels have no such list. */
