@@ -26,15 +26,15 @@ interface Counters {
 /** Measures the I/O of the block devices under the data directory and pg_wal for `GET /activity`, from the counters that iostat reads. */
 export class DeviceMeter {
   readonly #read: StrictRead
-  readonly #placeOf: (path: string) => Promise<Place>
+  readonly #locationOf: (path: string) => Promise<Place>
   /** A string is the reason why the directory's device is unknown. */
-  readonly #places = new Map<DeviceActivity['of'], Place | string>()
+  readonly #locations = new Map<DeviceActivity['of'], Place | string>()
   #lookup: Promise<void> | null = null
   #last: { readonly at: Instant; readonly devices: readonly Counters[] } | null = null
 
-  constructor(read: StrictRead, placeOf = (path: string): Promise<Place> => findPlace(path, read)) {
+  constructor(read: StrictRead, locationOf = (path: string): Promise<Place> => findPlace(path, read)) {
     this.#read = read
-    this.#placeOf = placeOf
+    this.#locationOf = locationOf
   }
 
   /**
@@ -44,7 +44,10 @@ export class DeviceMeter {
   locate(dataDir: string): Promise<void> {
     const find = async (): Promise<void> => {
       for (const of of DIRECTORIES)
-        this.#places.set(of, await this.#placeOf(of === 'data' ? dataDir : join(dataDir, 'pg_wal')).catch(errorText))
+        this.#locations.set(
+          of,
+          await this.#locationOf(of === 'data' ? dataDir : join(dataDir, 'pg_wal')).catch(errorText),
+        )
       this.#lookup = null
     }
     this.#lookup ??= find()
@@ -57,12 +60,12 @@ export class DeviceMeter {
     this.#last = typeof devices === 'string' ? null : { at: now, devices }
     return DIRECTORIES.map((of) => {
       const unknown = (reason: string): DeviceActivity => ({ of, name: null, rates: null, reason })
-      const place = this.#places.get(of) ?? 'its file system does not answer'
-      if (typeof place === 'string') return unknown(place)
+      const location = this.#locations.get(of) ?? 'its file system does not answer'
+      if (typeof location === 'string') return unknown(location)
       if (typeof devices === 'string') return unknown(devices)
       const device =
-        devices.find(({ number }) => number === place.number) ?? devices.find(({ name }) => name === place.source)
-      if (!device) return unknown(`its file system (${place.fileSystem ?? place.number}) has no block device`)
+        devices.find(({ number }) => number === location.number) ?? devices.find(({ name }) => name === location.source)
+      if (!device) return unknown(`its file system (${location.fileSystem ?? location.number}) has no block device`)
       const before = last?.devices.find(({ number }) => number === device.number)
       const rates = last && before ? ratesOf(before, device, elapsedMs(last.at, now)) : null
       return { of, name: device.name, rates, reason: null }

@@ -8,15 +8,15 @@ import type { Journal } from '../ports/journal.ts'
  */
 export function withLastLeaderNotes(journal: Journal, viewOf: () => ClusterView | null): Journal {
   // Whether this agent has only just started, or had no view of the DCS at the previous journal entry.
-  let hasMissed = true
+  let mayHaveMissedLeader = true
   const recordMissedLeader = (): void => {
     const view = viewOf()
     const owner = view && lockOwner(view)
     // After `matriarchctl recover`, the `sync` key names the member that the cluster was recovered from, which need not be the last leader.
-    const member = view && hasMissed && !view.failover?.recovery ? (owner ?? lastLeaderOf(view)) : null
+    const member = view && mayHaveMissedLeader && !view.failover?.recovery ? (owner ?? lastLeaderOf(view)) : null
     if (member !== null)
       journal.record({ kind: 'saw', what: 'last leader', detail: { member, hasKey: owner !== null } })
-    hasMissed = view === null
+    mayHaveMissedLeader = view === null
   }
   return {
     record(event) {

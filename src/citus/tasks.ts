@@ -12,9 +12,13 @@ import { nodeChanges } from './nodes.ts'
 export interface Task {
   readonly group: number
   readonly nodes: readonly Node[]
-  /** `after_promote` means that the group takes writes. With any other type, queries wait from now on, for `timeoutMs`. */
+  /**
+   * `after_promote` means that the group takes writes. With any other type, queries to the group wait from now on, for
+   * `timeoutMs`.
+   */
   readonly type: WorkerEventType
   readonly timeoutMs: number
+  /** Transactions that block the update of the rows are terminated after this time. */
   readonly cooldownMs: number
   /** The task comes from a notification by the group's leader. Otherwise it comes from the DCS, which may be behind. */
   readonly isTold: boolean
@@ -33,14 +37,14 @@ export interface Held {
  * queries to it still wait.
  */
 export function enqueue(queue: readonly Task[], task: Task, held: Held | null, now: Instant): readonly Task[] {
-  const known = queue.find(({ group }) => group === task.group)
-  if (!task.isTold && (known?.isTold || (held?.group === task.group && now < held.until))) return queue
-  return known ? queue.map((one) => (one === known ? task : one)) : [...queue, task]
+  const queued = queue.find(({ group }) => group === task.group)
+  if (!task.isTold && (queued?.isTold || (held?.group === task.group && now < held.until))) return queue
+  return queued ? queue.map((one) => (one === queued ? task : one)) : [...queue, task]
 }
 
 export type NextStep =
   | { readonly kind: 'apply'; readonly task: Task }
-  /** The queries have waited long enough, and go on even if they then fail. */
+  /** The open transaction is rolled back. The queries have waited long enough, and go on even if they then fail. */
   | { readonly kind: 'give up' }
   /** With `null`, the wait lasts until there is a new task, or news about which groups have a leader. */
   | { readonly kind: 'wait'; readonly until: Instant | null }

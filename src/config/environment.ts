@@ -28,7 +28,7 @@ interface Variable {
 }
 
 /** Variables with a meaning of their own (spec configuration.md 4.2), without the prefix. */
-const NAMED: ReadonlyMap<string, Variable> = new Map<string, Variable>([
+const NAMED_VARIABLES: ReadonlyMap<string, Variable> = new Map<string, Variable>([
   ...KEYS.flatMap(({ path, env }) =>
     env ? [[variableName(path), { path: path.split('.'), type: env }] as const] : [],
   ),
@@ -56,7 +56,7 @@ const LEGACY: Readonly<Record<string, string>> = {
 }
 
 /** Suffixes that are understood for any section name (spec configuration.md 4.3). */
-const GENERIC: ReadonlyMap<string, VariableType> = new Map([
+const GENERIC_SUFFIXES: ReadonlyMap<string, VariableType> = new Map([
   ...types(
     'text',
     'HOST PROTOCOL SRV SRV_SUFFIX URL PROXY CACERT CERT KEY TOKEN DC CONSISTENCY SERVICE_CHECK_INTERVAL ' +
@@ -85,15 +85,15 @@ export function readEnvironment(env: Readonly<Record<string, string | undefined>
   for (const name of Object.keys(env).sort()) {
     const text = env[name]
     if (!name.startsWith(PREFIX) || text === undefined) continue
-    const short = name.slice(PREFIX.length)
-    if (short === 'CONFIGURATION') {
+    const unprefixed = name.slice(PREFIX.length)
+    if (unprefixed === 'CONFIGURATION') {
       configuration = text === '' ? null : text
       consumed.push(name)
       continue
     }
-    const modern = LEGACY[short]
-    const named = NAMED.get(modern ?? short)
-    const found = named ?? genericVariable(short)
+    const modern = LEGACY[unprefixed]
+    const named = NAMED_VARIABLES.get(modern ?? unprefixed)
+    const found = named ?? genericVariable(unprefixed)
     if (!found) continue
     // The path of a secret is no secret, and a callback may read the same variable.
     if (!name.endsWith('_FILE')) consumed.push(name)
@@ -111,20 +111,20 @@ export function readEnvironment(env: Readonly<Record<string, string | undefined>
 
 /** The variable that sets a dotted key, or `null`. */
 export function variableFor(key: string): string | null {
-  const named = [...NAMED].find(([, { path }]) => path.join('.') === key)
+  const named = [...NAMED_VARIABLES].find(([, { path }]) => path.join('.') === key)
   if (named) return PREFIX + named[0]
   const [section = '', name = '', ...deeper] = key.split('.')
   const generic = `${section}_${name}`.toUpperCase()
   return deeper.length === 0 && genericVariable(generic)?.path.join('.') === key ? PREFIX + generic : null
 }
 
-function genericVariable(short: string): Variable | undefined {
-  const cut = short.indexOf('_')
+function genericVariable(unprefixed: string): Variable | undefined {
+  const cut = unprefixed.indexOf('_')
   if (cut <= 0) return undefined
-  const suffix = short.slice(cut + 1)
-  const section = short.slice(0, cut).toLowerCase()
-  const type = GENERIC.get(suffix)
-  // The generic suffixes do not apply to `citus`, whose variables are all listed in `NAMED`.
+  const suffix = unprefixed.slice(cut + 1)
+  const section = unprefixed.slice(0, cut).toLowerCase()
+  const type = GENERIC_SUFFIXES.get(suffix)
+  // The generic suffixes do not apply to `citus`, whose variables are all listed in `NAMED_VARIABLES`.
   return type && section !== 'citus' ? { path: [section, suffix.toLowerCase()], type } : undefined
 }
 
@@ -205,8 +205,8 @@ class Tree {
 }
 
 function variableName(path: string): string {
-  const short = path.replace(/(?:^postgresql\.)?authentication\./, '').replace('bin_name', 'bin')
-  return short.replaceAll('.', '_').toUpperCase()
+  const shortPath = path.replace(/(?:^postgresql\.)?authentication\./, '').replace('bin_name', 'bin')
+  return shortPath.replaceAll('.', '_').toUpperCase()
 }
 
 function types(type: VariableType, suffixes: string): (readonly [string, VariableType])[] {

@@ -9,9 +9,9 @@ import { change, current } from './model.ts'
  * members do not answer it.
  */
 const SILENCE_MS = 4_000
-const AGAIN_MS = 1_000
+const RECONNECT_MS = 1_000
 /** If the member that served the page is silent for this long, the page tries to move to another member. */
-const PATIENCE_MS = 4_000
+const SWITCH_MEMBER_AFTER_MS = 4_000
 const PROBE_MS = 2_000
 
 /**
@@ -45,7 +45,7 @@ export class Watch {
       // The member has too many live viewers, so this page polls.
       if (status === 503) this.#receive((await ask('dashboard/state', { limitMs: SILENCE_MS, signal }))?.text ?? '')
       else if (status !== 200) await this.#handleSilence()
-      await new Promise((resolve) => setTimeout(resolve, began + AGAIN_MS - performance.now()))
+      await new Promise((resolve) => setTimeout(resolve, began + RECONNECT_MS - performance.now()))
     }
   }
 
@@ -66,7 +66,7 @@ export class Watch {
   async #handleSilence(): Promise<void> {
     const silentMs = performance.now() - this.#heardAt
     change({ silentMs })
-    if (silentMs < PATIENCE_MS) return
+    if (silentMs < SWITCH_MEMBER_AFTER_MS) return
     const next = await firstThatAnswers(otherPages(current().state))
     // The browser loads the other member's own page, which matches that member's API. The address bar then shows which member reports the state.
     if (next !== null) location.replace(`${next}/dashboard${location.hash}`)
@@ -95,6 +95,7 @@ async function firstThatAnswers(origins: readonly string[]): Promise<string | nu
   return found
 }
 
+/** The WAL rate of each member, in bytes per second. */
 function ratesBetween(before: ClusterState, after: ClusterState): ReadonlyMap<string, number> {
   const seconds = (after.at - before.at) / 1000
   return new Map(

@@ -22,6 +22,7 @@ export interface MigratingMember {
   readonly isLeader: boolean
   readonly isNofailover: boolean
   readonly state: string
+  /** The member reports that it is healthy as a standby without streaming. */
   readonly needsNoStream: boolean
   readonly host: string | null
   /** The PostgreSQL version, or `null` if the agent does not answer or the server does not run. */
@@ -45,8 +46,8 @@ export function migratingMembersOf(
     .map(({ name, data }, i): MigratingMember => {
       const answer = answers[i] ?? 'no member was asked'
       const row = rows.find((one) => one.name === name)
-      const said = typeof answer === 'string' ? {} : answer
-      const { server_version: server, postmaster_start_time: started } = said
+      const status = typeof answer === 'string' ? {} : answer
+      const { server_version: server, postmaster_start_time: started } = status
       return {
         name,
         kind: agentKind(data),
@@ -54,7 +55,7 @@ export function migratingMembersOf(
         isLeader: name === lockOwner(view),
         isNofailover: isNofailover(data.tags),
         state: row?.state ?? '',
-        needsNoStream: needsNoStream(said),
+        needsNoStream: needsNoStream(status),
         host: row?.host ?? null,
         postgres: typeof server === 'number' && server > 0 ? printServerVersion(server) : null,
         startedAt: typeof started === 'string' ? started : null,
@@ -97,10 +98,11 @@ export type NextStep =
   /** The cluster is still paused from an earlier step, and every agent answers again. */
   | { readonly kind: 'resume' }
   | { readonly kind: 'switchover'; readonly from: string; readonly to: string }
+  /** Replace the agent of this member by the other kind. */
   | { readonly kind: 'exchange'; readonly member: MigratingMember; readonly because: string }
 
 /** The oldest Patroni whose keys and REST answers are known to be compatible. */
-const OLDEST = [4]
+const OLDEST_PATRONI = [4]
 
 /**
  * Chooses the next step. Toward Matriarch, one replica goes first to test the new agent, and the primary second: from then on a lease guard fences
@@ -108,21 +110,21 @@ const OLDEST = [4]
  */
 export function nextStep(facts: MigrationFacts, to: Destination): NextStep {
   if (facts.isOnRaft && to === 'patroni') return { kind: 'all at once' }
-  const step = stepInPlace(facts, to)
+  const step = nextStepOnHosts(facts, to)
   if (!facts.isInPods || step.kind !== 'exchange' || !step.member.isLeader) return step
   const successor = facts.members.find((one) => one.kind === to && !one.isLeader && !one.isNofailover)
   if (successor) return { kind: 'switchover', from: step.member.name, to: successor.name }
   return { kind: 'mend', faults: [`No replica run by ${TITLES[to]} could take over from ${step.member.name}`] }
 }
 
-function stepInPlace(facts: MigrationFacts, to: Destination): NextStep {
+function nextStepOnHosts(facts: MigrationFacts, to: Destination): NextStep {
   const faults = faultsIn(facts, to)
   if (faults.length > 0) return { kind: 'mend', faults }
   if (facts.isPaused) return { kind: 'resume' }
-  const left = facts.members.filter(({ kind }) => kind !== to)
-  const leader = left.find(({ isLeader }) => isLeader)
+  const unmigrated = facts.members.filter(({ kind }) => kind !== to)
+  const leader = unmigrated.find(({ isLeader }) => isLeader)
   // A replica that may lead is a better test of the agent than one with `nofailover`.
-  const replica = left
+  const replica = unmigrated
     .filter((one) => one !== leader)
     .sort((a, b) => Number(a.isNofailover) - Number(b.isNofailover))[0]
   if (to === 'patroni') {
@@ -134,8 +136,9 @@ function stepInPlace(facts: MigrationFacts, to: Destination): NextStep {
       }
     return leader ? { kind: 'exchange', member: leader, because: 'it is the last one' } : { kind: 'done' }
   }
-  const isTried = facts.members.some(({ kind }) => kind === to)
-  if (replica && !isTried) return { kind: 'exchange', member: replica, because: 'try the agent on a replica first' }
+  const isAnyMigrated = facts.members.some(({ kind }) => kind === to)
+  if (replica && !isAnyMigrated)
+    return { kind: 'exchange', member: replica, because: 'try the agent on a replica first' }
   if (leader) {
     const because = 'the primary: from then on its lease guard ends it before another member takes over'
     return { kind: 'exchange', member: leader, because }
@@ -167,7 +170,7 @@ function faultsOf(member: MigratingMember, isPaused: boolean): string[] {
     ]
   if (silence !== null)
     return [`${name}: its agent does not answer (${silence})${isPaused ? '. Start it before you resume' : ''}`]
-  if (kind === 'patroni' && isVersionBelow(version, OLDEST))
+  if (kind === 'patroni' && isVersionBelow(version, OLDEST_PATRONI))
     return [`${name}: Patroni ${version} is too old to be beside Matriarch: update it to 4.1 first`]
   const isHealthy = isLeader
     ? state === 'running'

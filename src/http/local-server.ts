@@ -52,14 +52,14 @@ export async function serveLocally(service: LocalService, signal: AbortSignal): 
       response.writeHead(500, { ...HEADERS, 'Content-Type': 'text/plain;charset=utf-8' }).end(errorText(error))
     })
   })
-  const found = await new Promise<number>((resolve, reject) => {
+  const boundPort = await new Promise<number>((resolve, reject) => {
     server.once('error', (error) => reject(new Error(`Can not listen on port ${port}: ${error.message}`)))
     server.listen(port, '127.0.0.1', () => {
       const address = server.address()
       resolve(typeof address === 'object' && address ? address.port : port)
     })
   })
-  opened(`http://127.0.0.1:${found}${secret}`)
+  opened(`http://127.0.0.1:${boundPort}${secret}`)
   await new Promise<void>((resolve) => {
     server.once('close', resolve)
     const end = (): void => {
@@ -94,6 +94,8 @@ async function respond(
     return
   }
   if (
+    // A browser lets another origin send a custom header only after a preflight request, which this server never
+    // grants.
     headers['x-matriarch'] === undefined ||
     (headers.origin !== undefined && headers.origin !== `http://${headers.host}`)
   ) {

@@ -1,3 +1,6 @@
+// Chooses the DCS from the container's environment variables, which have the names that Spilo uses, and builds that
+// section of the agent's configuration.
+
 import { isObject, type JsonObject } from '../cluster/text/json.ts'
 import { textForm } from '../cluster/text/values.ts'
 import { addConditional, readEnvironment } from '../config/environment.ts'
@@ -16,7 +19,8 @@ const KUBERNETES = {
   leader_label_value: 'master',
   standby_leader_label_value: 'master',
   labels: { application: 'spilo' },
-  // Where the Role does not permit this, as the operator's does not, the agent uses the Service.
+  // The agent connects to the API servers directly. If its Role does not permit that, as the operator's does not, it
+  // uses the `kubernetes` Service.
   bypass_api_service: true,
 }
 
@@ -38,11 +42,11 @@ export function storeSection(variables: Variables, facts: ImageFacts, places: Pl
 /** `ETCD3_HOSTS` is read as the agent reads `PATRONI_ETCD3_HOSTS`. */
 function sectionOf(name: string, variables: Variables): JsonObject {
   const prefix = `${name.toUpperCase()}_`
-  const own = Object.entries(variables.beginningWith(prefix)).map(([key, value]) => [
+  const asAgentVariables = Object.entries(variables.beginningWith(prefix)).map(([key, value]) => [
     `PATRONI_${prefix}${key === 'DISCOVERY_DOMAIN' ? 'SRV' : key}`,
     value,
   ])
-  const read = readEnvironment(Object.fromEntries(own))
+  const read = readEnvironment(Object.fromEntries(asAgentVariables))
   variables.problems.push(...read.warnings.map((warning) => warning.replace('PATRONI_', '')))
   const section = addConditional({ [name]: {}, ...read.document }, read.conditional)[name]
   return isObject(section) ? section : {}
@@ -62,8 +66,8 @@ function kubernetes(variables: Variables, facts: ImageFacts): JsonObject {
 function raft(section: JsonObject, facts: ImageFacts, places: Places): JsonObject {
   const given = section['partner_addrs']
   const partners = Array.isArray(given) ? given.map(textForm) : []
-  const own = partners.find((one) => [facts.hostName, facts.address].includes(one.replace(/:\d+$/, '')))
-  const alone = `localhost:${RAFT_PORT}`
-  const selfAddress = own ?? (partners.length === 0 ? alone : `${facts.address}:${RAFT_PORT}`)
+  const ownEntry = partners.find((one) => [facts.hostName, facts.address].includes(one.replace(/:\d+$/, '')))
+  const singleNodeAddress = `localhost:${RAFT_PORT}`
+  const selfAddress = ownEntry ?? (partners.length === 0 ? singleNodeAddress : `${facts.address}:${RAFT_PORT}`)
   return { data_dir: `${places.root}/raft`, self_addr: selfAddress, partner_addrs: [], ...section }
 }

@@ -1,6 +1,10 @@
-/*
- * Creates the users and databases of a cluster's manifest by SQL on its leader, and keeps their passwords and grants up to date. Nothing is ever
- * dropped.
+/**
+ * Creates the users and databases of a cluster's manifest by SQL on its leader, and keeps their passwords and grants up
+ * to date. Nothing is ever dropped.
+ *
+ * The server may also have databases that teams have requested with `Database` objects. Those objects hold their names,
+ * which the manifest cannot take over. A `Provision` pairs a query that shows whether something exists with the
+ * statement that creates it.
  */
 import type { Client } from 'pg'
 import { errorText } from '../cluster/text/error-text.ts'
@@ -84,20 +88,21 @@ async function syncDatabases(
   passwords: ReadonlyMap<string, string>,
   work: Provisioning,
 ): Promise<undefined> {
-  const written = manifest.spec
-  const named = usersOf(written)
-  if (named.size === 0 && written.databases.size === 0 && !written.clone) return
-  const loginOf = (user: string): string | undefined =>
-    [...passwords.keys()].find((name) => isLoginOf(user, name) && !named.has(name))
+  const manifestSpec = manifest.spec
+  const manifestUsers = usersOf(manifestSpec)
+  if (manifestUsers.size === 0 && manifestSpec.databases.size === 0 && !manifestSpec.clone) return
+  // With password rotation, a user logs in through a separate role, whose name only `passwords` has.
+  const rotatedLoginOf = (user: string): string | undefined =>
+    [...passwords.keys()].find((name) => isLoginOf(user, name) && !manifestUsers.has(name))
   await inDatabase(access, 'postgres', async (client) => {
     const rows = await readRoles(client)
     const facts = await serverFacts(client, rows)
-    const { spec, conflicts } = withoutHeld(written, facts)
+    const { spec, conflicts } = withoutHeld(manifestSpec, facts)
     work.failures.push(...conflicts)
     for (const step of roleSteps({ spec }, facts)) {
       await work.attempt(step.kind === 'sql' ? step.text : `user ${step.user}`, async () => {
         if (step.kind === 'sql') return client.query(step.text).then(() => 1)
-        const rotated = loginOf(step.user)
+        const rotated = rotatedLoginOf(step.user)
         const made = rotated ? await provide(client, loginProvisions(step.user, rotated, settings, clock.wallMs())) : 0
         const login = rotated ?? step.user
         const stored = rows.find(({ rolname }) => rolname === login)?.rolpassword ?? ''
@@ -106,11 +111,11 @@ async function syncDatabases(
     }
     for (const provision of [...closedSourcePooler(spec), ...membershipProvisions(spec, settings)])
       await work.attempt(provision.make, () => provide(client, [provision]))
-    await furnishDatabases(spec, access, client, work)
+    await provisionEachDatabase(spec, access, client, work)
     // The settings of each user are copied to its rotated login role again, because a prepared database may just have changed the user's search
     // path.
     for (const user of usersOf(spec).keys()) {
-      const login = loginOf(user)
+      const login = rotatedLoginOf(user)
       if (login) await work.attempt(`user ${user}`, () => provide(client, likeUser(user, login)))
     }
     for (const failure of spec.pooler ? await admitPooler(spec.pooler, facts, access, client) : [])
@@ -132,7 +137,7 @@ export async function setPassword(client: Client, login: string, password: strin
 }
 
 /** Creates the grants, schemas and extensions in each database. The pooler's grant comes first: its clients must not wait for a missing extension. */
-async function furnishDatabases(
+async function provisionEachDatabase(
   { pooler, prepared }: ClusterSpec,
   access: Access,
   client: Client,
@@ -157,11 +162,12 @@ async function furnishDatabases(
 }
 
 /** A team can hold locks in its database for days, and the cluster's reconcile must not wait for them. */
-const BRIEF_LOCKS = "SET lock_timeout = '100ms'"
+const SHORT_LOCK_TIMEOUT = "SET lock_timeout = '100ms'"
 
 /**
- * Admits a new user of the pooler to the databases of Databases. It is done here too, because a database outlives its object, and a clone has none.
- * @returns the failures, which are not the cluster's
+ * Lets a new user of the pooler into the databases of `Database` objects. Their own reconcile does that too, but a
+ * database outlives its object, and a clone has no such objects.
+ * @returns the failures, which do not count against the cluster
  */
 async function admitPooler(
   pooler: PoolerSpec,
@@ -178,7 +184,9 @@ async function admitPooler(
     for (const { datname } of rows.filter((one) => holderOfDatabase(facts, one.datname))) {
       const provisions = [poolerLookup(pooler), connectGrant(datname, pooler.user, 'CONNECT')]
       await work.attempt(`database ${datname}`, () =>
-        inDatabase(access, datname, (inside) => inside.query(BRIEF_LOCKS).then(() => provide(inside, provisions))),
+        inDatabase(access, datname, (inside) =>
+          inside.query(SHORT_LOCK_TIMEOUT).then(() => provide(inside, provisions)),
+        ),
       )
     }
     return 0

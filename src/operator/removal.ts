@@ -43,13 +43,13 @@ export async function remove(scope: Scope, object: JsonObject): Promise<string |
   // Without `enable_finalizers`, the finalizer was there only for deletion protection or from earlier settings. It is removed, and nothing is
   // deleted.
   if (!settings.enable_finalizers) return setFinalizers(scope, object, others)
-  const stopped = await deleteAll(scope, object, [
+  const workloadError = await deleteAll(scope, object, [
     ...(settings.logical_backup_docker_image === '' ? [] : [['batch/v1', 'CronJob'] as const]),
     ['apps/v1', 'Deployment'],
     ['apps/v1', 'StatefulSet'],
     ['v1', 'Pod'],
   ])
-  if (stopped !== null) return stopped
+  if (workloadError !== null) return workloadError
   const pods = await api.list({ apiVersion: 'v1', kind: 'Pod' }, namespace, labelsOf({ name }, settings), budget)
   if (typeof pods === 'string') return pods
   if (pods.items.length > 0) return `${pods.items.length} pods are terminating`
@@ -87,22 +87,25 @@ export async function abandon(scope: Scope, reference: Reference): Promise<void>
   else scope.log.warning(`${about}: ${trouble}`)
 }
 
-/** The operator may lack a CRD or RBAC for these objects. That is no error, because it has then created none of them. */
+/**
+ * Deletes the PodMonitor, the NetworkPolicy and, if the settings permit it, the cluster's Secrets in other namespaces.
+ * The operator may lack a CRD or RBAC for these objects. That is no error, because it has then created none of them.
+ */
 async function deleteOptional({ api, settings, budget }: Scope, object: JsonObject): Promise<string | null> {
   const manifest = referenceOf(object)
   const references: Reference[] = [POD_MONITOR, NETWORK_POLICY].map((kind) => ({ ...manifest, ...kind }))
-  const read = settings.enable_secrets_deletion ? parseManifest(object, settings) : null
-  if (read?.kind === 'manifest') {
-    for (const user of usersOf(read.manifest.spec).keys()) {
-      const namespace = secretNamespaceOf(read.manifest, user, settings)
+  const parsed = settings.enable_secrets_deletion ? parseManifest(object, settings) : null
+  if (parsed?.kind === 'manifest') {
+    for (const user of usersOf(parsed.manifest.spec).keys()) {
+      const namespace = secretNamespaceOf(parsed.manifest, user, settings)
       if (namespace !== manifest.namespace)
         references.push(
-          ...[secretOf(manifest, user, settings), read.manifest.spec.userSecrets.get(user)?.name ?? []]
+          ...[secretOf(manifest, user, settings), parsed.manifest.spec.userSecrets.get(user)?.name ?? []]
             .flat()
             .map((name) => secretReference({ namespace }, name)),
         )
     }
-    const trouble = await deleteDatabaseSecrets({ api, budget }, read.manifest)
+    const trouble = await deleteDatabaseSecrets({ api, budget }, parsed.manifest)
     if (trouble !== null) return trouble
   }
   for (const reference of references) {
@@ -119,7 +122,10 @@ async function deleteOptional({ api, settings, budget }: Scope, object: JsonObje
   return null
 }
 
-/** Deletes the Secrets that Databases have got for this cluster. Where the operator may not list Secrets, it has created none. */
+/**
+ * Deletes the Secrets that the operator created for this cluster's `Database` objects. Where the operator may not list
+ * Secrets, it has created none.
+ */
 async function deleteDatabaseSecrets(
   { api, budget }: Pick<Scope, 'api' | 'budget'>,
   manifest: Manifest,

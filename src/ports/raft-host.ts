@@ -5,7 +5,7 @@ import type { Json } from '../cluster/text/json.ts'
  * no agent.
  */
 export interface RaftHost {
-  /** Returns a `HostReport` or `MEASURING` within two seconds. */
+  /** Returns a `HostReport` on the host's data within two seconds, or `MEASURING` if it is not ready by then. */
   describe(): Promise<Json>
   /**
    * The Raft member calls this every second.

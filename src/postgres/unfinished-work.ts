@@ -62,13 +62,13 @@ export const BEYOND_REPAIR: RewindWork = { kind: 'rewind', fingerprint: '', time
 
 const BYTES_MAX = 100_000
 
-interface NotePlace {
+interface MarkerLocation {
   readonly path: string
   /** A directory that was made for the marker alone; `null`: the marker is in a directory with other files. */
   readonly ownFolder: string | null
 }
 
-interface FoundNote extends NotePlace {
+interface FoundMarker extends MarkerLocation {
   readonly text: string
   readonly work: UnfinishedWork
 }
@@ -76,29 +76,31 @@ interface FoundNote extends NotePlace {
 /** The marker of one data directory. */
 export class WorkNote {
   readonly #dataDir: string
-  readonly #outside: readonly string[]
-  readonly #inside: string
+  readonly #outsideDirectories: readonly string[]
+  readonly #insidePath: string
 
   /** @param others directories to use if the agent cannot write beside the data directory, for example because that is a mount point */
   constructor(dataDir: string, others: readonly string[]) {
     this.#dataDir = dataDir
-    this.#outside = [dirname(dataDir), ...others].filter((place) => place !== dataDir && !isInside(place, dataDir))
-    this.#inside = join(dataDir, 'matriarch.unfinished')
+    this.#outsideDirectories = [dirname(dataDir), ...others].filter(
+      (place) => place !== dataDir && !isInside(place, dataDir),
+    )
+    this.#insidePath = join(dataDir, 'matriarch.unfinished')
   }
 
   async read(): Promise<UnfinishedWork | null> {
-    return (await this.#present())[0]?.work ?? null
+    return (await this.#readAll())[0]?.work ?? null
   }
 
   async marker(): Promise<Marker | null> {
-    const found = await this.#present()
+    const found = await this.#readAll()
     const [first] = found
     if (!first) return null
     const paths = [...new Set(found.map(({ path }) => path))]
     const document = parseJson(first.text)
     const at = isObject(document) ? document['at'] : null
     const writtenMs = typeof at === 'number' ? at : (await stat(first.path)).mtimeMs
-    return { work: first.work, paths, isInside: paths.includes(this.#inside), writtenMs }
+    return { work: first.work, paths, isInside: paths.includes(this.#insidePath), writtenMs }
   }
 
   /** The marker is on disk when this returns. @throws if it can be written nowhere; the work must then not begin */
@@ -106,15 +108,15 @@ export class WorkNote {
     const text = JSON.stringify({ ...work, data_dir: this.#dataDir, at: Date.now() })
     if (Buffer.byteLength(text) > BYTES_MAX) throw new Error('the copy would write to too many places')
     if (work.kind === 'rewind') {
-      await putFile(this.#inside, text, 0o600)
+      await putFile(this.#insidePath, text, 0o600)
       await syncDirectory(this.#dataDir)
     }
     // Before the first copy the parent may not exist yet. The tool that makes the data directory would create it too.
     await mkdir(dirname(this.#dataDir), { recursive: true, mode: 0o700 }).catch(() => undefined)
     let refusal = 'there is no directory for it'
-    for (const place of this.#outside) {
+    for (const place of this.#outsideDirectories) {
       try {
-        const { path, ownFolder: folder } = await placeIn(place, this.#dataDir)
+        const { path, ownFolder: folder } = await markerLocationIn(place, this.#dataDir)
         if (folder !== null) await ownFolder(folder).then(() => syncDirectory(place))
         await putFile(path, text, 0o600)
         await syncDirectory(dirname(path))
@@ -132,7 +134,7 @@ export class WorkNote {
    * @throws if the marker cannot be replaced
    */
   async confirm(): Promise<void> {
-    for (const { path, text } of await this.#present()) {
+    for (const { path, text } of await this.#readAll()) {
       await putFile(path, text, 0o600).catch((error: unknown) => {
         throw new Error(`${this.#dataDir} is left as it is: the note about it cannot be removed (${errorText(error)})`)
       })
@@ -141,7 +143,7 @@ export class WorkNote {
 
   /** @throws if one of the markers cannot be removed */
   async remove(): Promise<void> {
-    for (const { path, ownFolder: folder } of await this.#present()) {
+    for (const { path, ownFolder: folder } of await this.#readAll()) {
       await rm(path, { force: true })
       // The marker's folder may be gone already, because two places can be the same, such as the parent and the home directory.
       if (!(await exists(dirname(path)))) continue
@@ -151,16 +153,16 @@ export class WorkNote {
     }
   }
 
-  async #present(): Promise<readonly FoundNote[]> {
-    const places = await Promise.all(this.#outside.map((place) => placeIn(place, this.#dataDir)))
-    const found: FoundNote[] = []
-    for (const { path, ownFolder: folder } of [...places, { path: this.#inside, ownFolder: null }]) {
+  async #readAll(): Promise<readonly FoundMarker[]> {
+    const places = await Promise.all(this.#outsideDirectories.map((place) => markerLocationIn(place, this.#dataDir)))
+    const found: FoundMarker[] = []
+    for (const { path, ownFolder: folder } of [...places, { path: this.#insidePath, ownFolder: null }]) {
       if (folder !== null && !(await checkOwnFolder(folder).catch(() => null))) continue
       const text = await readOwn(path, BYTES_MAX).catch(async (error: unknown) => {
         if (['EIO', 'EMFILE', 'ENFILE', 'ENOMEM'].includes(errorCode(error)) && (await exists(path))) throw error
         return null
       })
-      const work = text === null ? null : parseWork(text, this.#dataDir, path === this.#inside)
+      const work = text === null ? null : parseWork(text, this.#dataDir, path === this.#insidePath)
       if (text !== null && work) found.push({ path, ownFolder: folder, text, work })
     }
     return found
@@ -168,7 +170,7 @@ export class WorkNote {
 }
 
 /** If other users can write to the directory, the marker goes into a subdirectory that only the agent's user can enter. */
-async function placeIn(folder: string, dataDir: string): Promise<NotePlace> {
+async function markerLocationIn(folder: string, dataDir: string): Promise<MarkerLocation> {
   if (await isPrivateFolder(folder)) return { path: join(folder, `.${basename(dataDir)}.unfinished`), ownFolder: null }
   const name = createHash('sha256').update(dataDir).digest('hex').slice(0, 16)
   const own = join(folder, `.matriarch-${process.geteuid?.() ?? 0}-${name}`)
@@ -222,6 +224,10 @@ export async function rewindWork(dataDir: string, timeline: number): Promise<Rew
   return { kind: 'rewind', fingerprint: await dataFingerprint(dataDir), timeline, boot: await bootId() }
 }
 
+/**
+ * What an interrupted pg_rewind has left: data that it has not changed, data that a second run can complete, or
+ * neither.
+ */
 export async function rewindState(dataDir: string, work: RewindWork): Promise<'untouched' | 'resumable' | 'lost'> {
   return judgeInterruption({
     isSameBoot: Boolean(work.boot) && work.boot === (await bootId()),

@@ -1,3 +1,5 @@
+// The program `matriarch router`, which runs beside PgBouncer and keeps it pointed at the current primary.
+
 import { stat } from 'node:fs/promises'
 import { errorText } from '../cluster/text/error-text.ts'
 import { EARLY_LOG } from '../config/sections/section-log.ts'
@@ -29,17 +31,17 @@ commands:
   hold                  the "before_stop" of a Patroni: routers at these addresses let clients wait
 `
 
-const END_MS = 1000
+const FLUSH_LIMIT_MS = 1000
 
-const NOBODY: CheckFinding = {
+const NO_MEMBER_ANSWERS: CheckFinding = {
   severity: 'error',
   text: 'no member answers, so the primary cannot be found: see "members" in the configuration',
 }
 
 const say = (line: string): void => void process.stderr.write(`${line}\n`)
 
-/** The program `matriarch router`. @returns the exit code */
-async function perform(args: readonly string[]): Promise<number> {
+/** @returns the exit code */
+async function runCommand(args: readonly string[]): Promise<number> {
   const [word = '', second = '', third] = args
   if (args.length === 0 || word === '-h' || word === '--help') {
     process.stdout.write(USAGE)
@@ -66,7 +68,7 @@ async function perform(args: readonly string[]): Promise<number> {
 }
 
 /** @param path the router's configuration file. Its owner is the user of the router and PgBouncer. */
-async function setUp(config: RouterConfig, path: string, main: string): Promise<number> {
+async function setUp(config: RouterConfig, path: string, iniPath: string): Promise<number> {
   const [first, ...others] = config.clusters.flatMap((cluster) =>
     cluster.poolers.map((pooler) => ({ cluster, pooler })),
   )
@@ -76,12 +78,20 @@ async function setUp(config: RouterConfig, path: string, main: string): Promise<
   if (owner.uid === 0) throw new Error(`${path} belongs to root: expected the user of PgBouncer, such as postgres`)
   const backends = await findServingBackends(first.cluster, systemClock, say)
   const primary = backends?.find(({ isPrimary }) => isPrimary)
-  if (!primary) throw new Error(`nothing was changed: ${backends ? 'the cluster has no primary' : NOBODY.text}`)
-  const written = await setUpPooler({ main, text: printPgbouncer(config), pooler: first.pooler, primary, owner })
-  // Only the first setup, which keeps a copy, changes what a reload cannot.
+  if (!primary)
+    throw new Error(`nothing was changed: ${backends ? 'the cluster has no primary' : NO_MEMBER_ANSWERS.text}`)
+  const written = await setUpPooler({
+    main: iniPath,
+    text: printPgbouncer(config),
+    pooler: first.pooler,
+    primary,
+    owner,
+  })
+  // Only the first setup changes settings that need a restart of PgBouncer. It is recognized by the copy of the
+  // original file that it leaves.
   const isLookupOnly = first.pooler.lookup && !written.some((file) => file.endsWith(COPY_SUFFIX))
   const next = isLookupOnly ? 'Restart the router, which reloads PgBouncer' : 'Restart PgBouncer'
-  process.stdout.write(written.length > 0 ? `Wrote ${written.join(', ')}. ${next}\n` : `${main} is set up already\n`)
+  process.stdout.write(written.length > 0 ? `Wrote ${written.join(', ')}. ${next}\n` : `${iniPath} is set up already\n`)
   return 0
 }
 
@@ -114,12 +124,12 @@ async function check({ clusters }: RouterConfig): Promise<number> {
     const primary = backends?.find(({ isPrimary }) => isPrimary)
     for (const pooler of poolers) {
       const findings = [
-        ...(backends ? [] : [NOBODY]),
+        ...(backends ? [] : [NO_MEMBER_ANSWERS]),
         ...(await checkPooler(pooler, primary ? { ...primary, member: primary.name } : null)),
       ]
       errors += findings.filter(({ severity }) => severity === 'error').length
-      const told = findings.map(({ severity, text }) => `  ${severity}: ${text}\n`)
-      process.stdout.write(`${scope} ${pooler.socket}\n${told.join('') || '  ok\n'}`)
+      const lines = findings.map(({ severity, text }) => `  ${severity}: ${text}\n`)
+      process.stdout.write(`${scope} ${pooler.socket}\n${lines.join('') || '  ok\n'}`)
     }
   }
   return errors > 0 ? 1 : 0
@@ -175,10 +185,10 @@ async function reloadSecrets(path: string, routers: readonly Router[], log: Log)
 
 const args = process.argv.slice(2)
 if (args[0] === 'check' || args[0] === 'print') endWithReaders()
-perform(args).then(
-  (code) => exitAfterOutput(code, END_MS),
+runCommand(args).then(
+  (code) => exitAfterOutput(code, FLUSH_LIMIT_MS),
   (error: unknown) => {
     process.stderr.write(`matriarch router: ${errorText(error)}\n`)
-    exitAfterOutput(1, END_MS)
+    exitAfterOutput(1, FLUSH_LIMIT_MS)
   },
 )

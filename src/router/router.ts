@@ -26,20 +26,24 @@ export interface RouterParts {
 }
 
 /** The router decides at least this often, because a time limit can run out without any news. */
-const LOOK_MS = 1000
+const DECIDE_EVERY_MS = 1000
 /** The router answers this long before a stopping primary gives up waiting for it, so that the primary still learns of open transactions. */
-const EARLY_MS = 200
+const ANSWER_MARGIN_MS = 200
 /** After news from a member, the router makes its next decision within this time. */
-const NOTICED_MS = 500
+const REACTION_MS = 500
 const CONNECT_MS = 4000
 const LOST = 'the primary is lost'
 /** The result of a hold for a pooler that need not be paused, because none of its clients is on the primary. */
 const NOTHING_TO_HOLD: Held = { outcome: 'held', open: 0 }
-const NEVER = new AbortController().signal
+const NEVER_ABORTED = new AbortController().signal
 
 /**
- * Routes the clients of one cluster: it polls the members, decides (core/rules.ts), and controls the poolers. While the primary moves, it "holds" the
- * clients by pausing the poolers, and then "leads" them to the new primary. Connections that hang on a lost server are cut.
+ * Routes the clients of one cluster: it polls the members, decides (core/rules.ts), and controls PgBouncer and HAProxy.
+ * The actions are:
+ * - `hold`: the primary is stopping or lost, so the poolers are paused, and clients wait instead of getting errors.
+ * - `point`: clients are sent to a new primary. With `cut`, their connections to the old one are closed.
+ * - `resume`: the hold ends, and clients go on at the same server.
+ * - `let go`: the hold has lasted too long without a primary, so clients are released and get errors.
  */
 export class Router {
   readonly #config: ClusterRoute
@@ -55,8 +59,10 @@ export class Router {
   #hasNews = false
   #isLeaving = false
   #readers = NO_READERS
-  /** The unfinished orders to the proxies. The next decision does not wait for them, because a proxy may not answer. */
-  #work: Promise<void> = Promise.resolve()
+  /**
+   * The unfinished commands to the proxies. The next decision does not wait for them, because a proxy may not answer.
+   */
+  #pendingCommands: Promise<void> = Promise.resolve()
 
   constructor(config: ClusterRoute, parts: RouterParts) {
     const { tls, scope, members, poolers, haproxy } = config
@@ -116,7 +122,7 @@ export class Router {
       announce: async (member, limitMs) => {
         if (this.#route.target?.member !== member) return null
         const answer = await this.#members.announce(member, limitMs)
-        return answer ? answer.outcome : this.#heldBecauseLost(limitMs)
+        return answer ? answer.outcome : this.#awaitHoldAfterLoss(limitMs)
       },
     }
   }
@@ -130,7 +136,7 @@ export class Router {
     const hosts = (await Promise.all(poolers.map(({ include }) => hostsInIncludeFile(include)))).flat()
     if (name === null) void fallBackToHosts({ seeds, hosts }, this.#members, clock, signal)
     else void discover(name, this.#members, clock, signal)
-    await this.#noteWaitingClients()
+    await this.#recordEarlierWait()
     while (!signal.aborted) {
       this.#hasNews = false
       this.#members.follow()
@@ -144,20 +150,30 @@ export class Router {
       const before = this.#route
       this.#route = route
       // The results are discarded, because otherwise each promise in this chain would keep all earlier results in memory.
-      this.#work = Promise.all([this.#work, this.#perform(action, before), this.#leadReaders(facts)]).then(() => {})
+      this.#pendingCommands = Promise.all([
+        this.#pendingCommands,
+        this.#perform(action, before),
+        this.#routeReaders(facts),
+      ]).then(() => {})
       if (action.kind === 'none') await this.#nextNews()
     }
     this.#members.stop()
-    await this.#work
-    if (this.#route.hold) await this.#leadPoolers(this.#route.target)
+    await this.#pendingCommands
+    if (this.#route.hold) await this.#routePoolers(this.#route.target)
     for (const proxy of [...this.#poolers, ...this.#haproxies]) proxy.close()
   }
 
-  /** Notes for how long clients have already waited, because a previous router that was killed may have left the poolers paused. */
-  async #noteWaitingClients(): Promise<void> {
+  /**
+   * Records for how long clients have already waited, because a previous router that was killed may have left the
+   * poolers paused.
+   */
+  async #recordEarlierWait(): Promise<void> {
     const { clock } = this.#parts
     const waits = Promise.all(this.#poolers.map((pooler) => pooler.longestWaitMs()))
-    const waitedMs = Math.max(0, ...(await Promise.race([waits, clock.sleep(NOTICED_MS, NEVER).then(() => [])])))
+    const waitedMs = Math.max(
+      0,
+      ...(await Promise.race([waits, clock.sleep(REACTION_MS, NEVER_ABORTED).then(() => [])])),
+    )
     if (waitedMs > 0) this.#route = { ...this.#route, foundWaitingSince: later(clock.now(), -waitedMs) }
   }
 
@@ -176,29 +192,32 @@ export class Router {
         const { to, cut } = action
         const whom = this.#readers.chosen.some(({ member }) => member === before.target?.member) ? 'all' : 'writers'
         const proxies = this.#haproxies.map((haproxy) => haproxy.point(to))
-        const areLed = await this.#leadPoolers(to)
+        const areRouted = await this.#routePoolers(to)
         const where = `${to.member} (${to.host}:${to.port}, timeline ${to.timeline})`
-        if (areLed && (await Promise.all(proxies)).every(Boolean)) {
-          log.info(`${scope}: clients go to ${where}${this.#waited(before)}`)
+        if (areRouted && (await Promise.all(proxies)).every(Boolean)) {
+          log.info(`${scope}: clients go to ${where}${this.#holdTimeText(before)}`)
+          // A higher epoch means that a logical upgrade has moved the clients to its other cluster.
           if (to.epoch > (before.target?.epoch ?? 0)) void this.#reportArrival(to)
         }
         // A router that starts after a failover does not know the old primary. So it ends the queries on each former server that gives no sign of
         // life.
-        if (cut) this.#cut(whom)
-        else if (before.target === null && areLed) this.#cut('on dead servers')
+        if (cut) this.#disconnectClients(whom)
+        else if (before.target === null && areRouted) this.#disconnectClients('on dead servers')
         return
       }
       case 'resume':
-        await this.#leadPoolers(before.target)
-        log.info(`${scope}: clients go on at ${before.target?.member ?? 'the same server'}${this.#waited(before)}`)
+        await this.#routePoolers(before.target)
+        log.info(
+          `${scope}: clients go on at ${before.target?.member ?? 'the same server'}${this.#holdTimeText(before)}`,
+        )
         return
       case 'let go':
-        await this.#leadPoolers(before.target)
-        log.warning(`${scope}: no member can be written to${this.#waited(before)}: clients see errors`)
+        await this.#routePoolers(before.target)
+        log.warning(`${scope}: no member can be written to${this.#holdTimeText(before)}: clients see errors`)
     }
   }
 
-  #cut(whom: Parameters<Pooler['cut']>[0]): void {
+  #disconnectClients(whom: Parameters<Pooler['cut']>[0]): void {
     for (const pooler of this.#poolers)
       pooler.cut(whom).catch((error: unknown) => this.#parts.log.warning(errorText(error)))
   }
@@ -209,7 +228,7 @@ export class Router {
    */
   async #reportArrival(at: Target): Promise<void> {
     const { clock, log, name } = this.#parts
-    if (await refusesConnections(at, clock, NEVER, CONNECT_MS))
+    if (await refusesConnections(at, clock, NEVER_ABORTED, CONNECT_MS))
       log.error(`${this.#config.scope}: this host cannot connect to ${at.host}:${at.port}`)
     else await this.#members.arrive(at.member, { router: name, epoch: at.epoch })
   }
@@ -217,14 +236,14 @@ export class Router {
   /** @param handover the primary's announcement of a planned stop, which is answered with the outcome. It is `null` if the primary was lost */
   async #hold(handover: Handover | null): Promise<void> {
     const { holdLimitMs } = this.#config
-    const answerMs = handover && Math.max(handover.limitMs - EARLY_MS, handover.limitMs / 2)
+    const answerMs = handover && Math.max(handover.limitMs - ANSWER_MARGIN_MS, handover.limitMs / 2)
     const member = this.#route.target?.member
     const order = { because: handover?.because ?? LOST, answerMs, limitMs: holdLimitMs }
     const readsPrimary = this.#readers.chosen.some((reader) => reader.member === member)
     // A pooler whose clients are all on standbys is not paused, so that they do not wait, and the primary does not wait for their long queries.
-    const isConcerned = ({ config }: Pooler): boolean => readsPrimary || Object.keys(config.databases).length > 0
+    const needsHold = ({ config }: Pooler): boolean => readsPrimary || Object.keys(config.databases).length > 0
     const held = await Promise.all(
-      this.#poolers.map(async (pooler) => (isConcerned(pooler) ? pooler.hold(order) : NOTHING_TO_HOLD)),
+      this.#poolers.map(async (pooler) => (needsHold(pooler) ? pooler.hold(order) : NOTHING_TO_HOLD)),
     )
     if (!handover || member === undefined) return
     const { outcome, open } = combined(held)
@@ -236,16 +255,16 @@ export class Router {
    * router then already holds the clients as for a lost primary, or will in a moment. Their transactions may still be running, so this waits for
    * them.
    */
-  async #heldBecauseLost(limitMs: number): Promise<HoldOutcome | null> {
-    const polling = { everyMs: NOTICED_MS / 10, limitMs: NOTICED_MS, signal: NEVER }
+  async #awaitHoldAfterLoss(limitMs: number): Promise<HoldOutcome | null> {
+    const polling = { everyMs: REACTION_MS / 10, limitMs: REACTION_MS, signal: NEVER_ABORTED }
     if (!this.#route.hold && !(await pollUntil(this.#parts.clock, polling, () => this.#route.hold))) return null
-    const answerMs = Math.max(limitMs - NOTICED_MS - EARLY_MS, limitMs / 2)
+    const answerMs = Math.max(limitMs - REACTION_MS - ANSWER_MARGIN_MS, limitMs / 2)
     const order = { because: LOST, answerMs, limitMs: this.#config.holdLimitMs }
     return combined(await Promise.all(this.#poolers.map((pooler) => pooler.hold(order)))).outcome
   }
 
   /** @returns whether every pooler now sends its clients to `target`. Those that do not are still being retried. */
-  async #leadPoolers(target: Target | null): Promise<boolean> {
+  async #routePoolers(target: Target | null): Promise<boolean> {
     if (!target) return false
     const { chosen } = this.#readers
     const done = await Promise.all(this.#poolers.map((pooler) => pooler.lead(target, chosen)))
@@ -253,7 +272,7 @@ export class Router {
   }
 
   /** Updates the servers for read-only clients, but not during a hold, because the update would end the hold. */
-  async #leadReaders({ members, now }: Facts): Promise<void> {
+  async #routeReaders({ members, now }: Facts): Promise<void> {
     const { target, hold } = this.#route
     if (!target || hold) return
     const before = this.#readers
@@ -267,16 +286,16 @@ export class Router {
     await Promise.all(concerned.map((pooler) => pooler.lead(target, chosen)))
     const dropped = before.chosen.filter(({ member }) => ![target, ...chosen].some((one) => one.member === member))
     for (const replica of dropped)
-      this.#cutIfSilent(replica, concerned).catch((error: unknown) => this.#parts.log.warning(errorText(error)))
+      this.#disconnectIfSilent(replica, concerned).catch((error: unknown) => this.#parts.log.warning(errorText(error)))
   }
 
   /** Disconnects a replica's clients only if its PostgreSQL is silent. Queries may finish on a replica that only lags, or has only lost its agent. */
-  async #cutIfSilent(replica: Reader, poolers: readonly Pooler[]): Promise<void> {
+  async #disconnectIfSilent(replica: Reader, poolers: readonly Pooler[]): Promise<void> {
     if (await isSilent(replica, this.#parts.clock))
       await Promise.all(poolers.map((pooler) => pooler.cutReaders(replica)))
   }
 
-  #waited({ hold }: Route): string {
+  #holdTimeText({ hold }: Route): string {
     return hold ? ` after ${Math.round(elapsedMs(hold.since, this.#parts.clock.now()))} ms` : ''
   }
 
@@ -289,7 +308,7 @@ export class Router {
     if (this.#hasNews) return
     const waiting = new AbortController()
     this.#wake = () => waiting.abort()
-    await this.#parts.clock.sleep(LOOK_MS, waiting.signal)
+    await this.#parts.clock.sleep(DECIDE_EVERY_MS, waiting.signal)
     this.#wake = null
   }
 }

@@ -59,15 +59,15 @@ export async function hostCertificate(
   trusted = readAuthorities(directory),
 ): Promise<HostCertificate> {
   const file = join(directory, `${host.name}.crt`)
-  const isReady = host.name !== 'ca' && existsSync(file)
-  if (!isReady && !existsSync(join(directory, TLS_FILES.caKey)))
+  const isSupplied = host.name !== 'ca' && existsSync(file)
+  if (!isSupplied && !existsSync(join(directory, TLS_FILES.caKey)))
     throw new Error(`${directory} has neither ${host.name}.crt nor ${TLS_FILES.caKey} with which to sign it`)
-  const pair = isReady
-    ? readyCertificate(directory, host, nowMs)
+  const pair = isSupplied
+    ? readSuppliedCertificate(directory, host, nowMs)
     : newHostCertificate(readSigner(directory, nowMs), host, nowMs, days)
   const refusal = await handshakeRefusal(pair, trusted)
   if (refusal !== null) {
-    const which = isReady ? file : `a certificate for ${host.name} from the CA in ${directory}`
+    const which = isSupplied ? file : `a certificate for ${host.name} from the CA in ${directory}`
     throw new Error(`the members would refuse ${which}: ${refusal}`)
   }
   return { ...pair, hasLocalhost: certificatesIn(pair.certificate)[0]?.checkHost('localhost') !== undefined }
@@ -85,7 +85,7 @@ export function withoutLocalhostText({ name, address }: Host): string {
 }
 
 /** Refuses a certificate that has expired, is for another address or does not match its key, so that no host's files are written with it. */
-function readyCertificate(directory: string, { name, address }: Host, nowMs: number): KeyPair {
+function readSuppliedCertificate(directory: string, { name, address }: Host, nowMs: number): KeyPair {
   const [file, keyFile] = [join(directory, `${name}.crt`), join(directory, `${name}.key`)]
   const [[own, ...rest], key] = [readCertificates(file), read(keyFile)]
   if (!isKeyOf(key, own)) throw new Error(`${keyFile} is not the unencrypted key of ${file}`)
@@ -107,6 +107,7 @@ function readyCertificate(directory: string, { name, address }: Host, nowMs: num
 
 export class ExpiredCertificate extends Error {}
 
+/** Follows the issuers from `first` up to a self-signed root. @throws if one is missing or not valid now */
 function chainOf(
   first: X509Certificate,
   others: readonly X509Certificate[],
@@ -132,7 +133,7 @@ function chainOf(
 }
 
 /** These errors are ignored, because the caller has compared the dates with its own clock. */
-const OF_DATES = ['CERT_HAS_EXPIRED', 'CERT_NOT_YET_VALID']
+const DATE_ERRORS = ['CERT_HAS_EXPIRED', 'CERT_NOT_YET_VALID']
 const REMEDIES: Readonly<Record<string, string>> = {
   INVALID_PURPOSE: 'it needs the extended key usages serverAuth and clientAuth',
   UNSPECIFIED:
@@ -157,7 +158,7 @@ async function handshakeRefusal({ certificate: cert, key }: KeyPair, ca: string)
     accepted.on('error', () => {})
     const code = [client, accepted]
       .flatMap((side) => (side.authorized ? [] : [String(side.authorizationError)]))
-      .find((one) => !OF_DATES.includes(one))
+      .find((one) => !DATE_ERRORS.includes(one))
     return code === undefined ? null : [code, ...(REMEDIES[code] ? [REMEDIES[code]] : [])].join('; ')
   } catch (error) {
     return errorText(error)

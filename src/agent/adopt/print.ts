@@ -3,7 +3,10 @@ import { textForm } from '../../cluster/text/values.ts'
 import type { Facts } from './facts.ts'
 import { makesRoom, type SettingChange, type Step, type Verdict } from './plan.ts'
 
-/* What `matriarch adopt` shows the DBA before it changes anything: the server that it has found, and its plan. */
+/**
+ * `matriarch adopt` puts a running PostgreSQL server under an agent, or joins this host to a cluster. These are the
+ * texts that it shows the DBA before it changes anything: the server that it has found, and its plan.
+ */
 
 export function foundText(facts: Facts): string {
   const { server, agentRuns, file } = facts

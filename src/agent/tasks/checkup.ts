@@ -34,7 +34,7 @@ import { Rehearsal } from './rehearsal.ts'
 
 /** A login costs the agent some 10 ms of CPU, so this pause per database keeps the checkup near 0.1 % with any number of databases. */
 const PER_DATABASE_MS = 10_000
-const ASK_MS = 10_000
+const QUERY_LIMIT_MS = 10_000
 
 interface Parts {
   readonly ha: Pick<Ha, 'name' | 'clock' | 'problems' | 'memory' | 'log'>
@@ -44,21 +44,27 @@ interface Parts {
   readonly server: LocalPostgres
   /** Starts a cycle, which publishes the member key. */
   readonly wake: () => void
+  /** Why the agent could not lock its code in memory; `null`: there was no refusal. */
   readonly lockRefusal: string | null
   readonly runTask: RunTask
   readonly signal: AbortSignal
 }
 
-/** Checks this member for `matriarchctl doctor`. The checks that decide whether it is fit to lead also run as background tasks. */
+/**
+ * Checks this member for `matriarchctl doctor`, and runs two background tasks. `serverJob` looks for missing libraries
+ * and changed collations, which make a member unfit to lead. `accessFilesJob` looks for errors in pg_hba.conf and the
+ * parameter files, which would fail the next start. A job's `key` is `null` while it cannot run, and a new key makes it
+ * due.
+ */
 export class Checkups {
   readonly peerPorts: PeerPorts
   readonly rehearsal: Rehearsal
   readonly #parts: Parts
   /** The paths and a fingerprint of the parameter files at the last check, or `null` unless that check found them free of faults. */
-  #faultless: { readonly paths: readonly string[]; readonly mark: string } | null = null
+  #lastCleanFileCheck: { readonly paths: readonly string[]; readonly mark: string } | null = null
   /** The result of the last checkup, or why it failed. */
-  #found: ServerCheckup | string = 'it has not been checked'
-  #isPending = true
+  #lastCheckup: ServerCheckup | string = 'it has not been checked'
+  #awaitsFirstCheckup = true
   #rulesDigest: string | undefined
   #repositoryRead: Promise<Checkup['repository']> | null = null
 
@@ -68,14 +74,17 @@ export class Checkups {
     this.rehearsal = new Rehearsal({ ...parts, sql: parts.server.ports.sql })
   }
 
-  /** The member key publishes this as `access_rules`. */
+  /**
+   * A digest of the access rules, by which members' rules are compared, or `BY_ROLE` if they depend on the role. The
+   * member key publishes it as `access_rules`.
+   */
   get accessRules(): string | undefined {
     return hasAccessByRole(this.#parts.config().postgresql) ? BY_ROLE : this.#rulesDigest
   }
 
   /** Until a checkup has succeeded, the absence of a problem says nothing about this member. */
   get isPending(): boolean {
-    return this.#isPending
+    return this.#awaitsFirstCheckup
   }
 
   /** The checkup's schedule starts again with each new postmaster. */
@@ -105,8 +114,8 @@ export class Checkups {
     const { sql } = server.ports
     const fingerprintOf = async (paths: readonly string[]): Promise<string> =>
       [sql.lastObserved?.configurationLoadedAt, ...(await Promise.all(paths.map(stampOf)))].join(' ')
-    const last = this.#faultless
-    if (last && last.mark === (await fingerprintOf(last.paths)) && last === this.#faultless) return {}
+    const last = this.#lastCleanFileCheck
+    if (last && last.mark === (await fingerprintOf(last.paths)) && last === this.#lastCleanFileCheck) return {}
     const paths = await withIncludes([mainFilePath(config()), autoConfPath(config())])
     const mark = await fingerprintOf(paths)
     const ask = (text: string): Promise<SqlOutcome> => sql.query(text, [], signal)
@@ -119,12 +128,12 @@ export class Checkups {
         askOnce(
           { connector: sql.connector, clock: ha.clock },
           sql.superuserKeywords,
-          { sql: text, limitMs: ASK_MS },
+          { sql: text, limitMs: QUERY_LIMIT_MS },
           signal,
         ),
       (errors) => confirmedErrors(errors, config().postgresql.dataDir, tools, signal),
     )
-    this.#faultless = found.length === 0 && parameterFaults?.length === 0 ? { paths, mark } : null
+    this.#lastCleanFileCheck = found.length === 0 && parameterFaults?.length === 0 ? { paths, mark } : null
     const isReported = (fault: string): boolean =>
       ha.problems.list.some(({ code, text }) => code === 'parameter_refused' && text.includes(fault))
     const faults = [...found, ...(parameterFaults ?? []).filter((fault) => !isReported(fault))]
@@ -138,7 +147,10 @@ export class Checkups {
   async checkup(): Promise<Checkup> {
     const { ha, config, server, runTask, signal } = this.#parts
     this.#repositoryRead ??= this.#readRepository().finally(() => (this.#repositoryRead = null))
-    const [found, repository] = await Promise.all([runTask('checkup').then(() => this.#found), this.#repositoryRead])
+    const [found, repository] = await Promise.all([
+      runTask('checkup').then(() => this.#lastCheckup),
+      this.#repositoryRead,
+    ])
     const commits = typeof found === 'string' ? null : await server.ports.sql.commitSettings(signal)
     return {
       server: typeof found === 'string' || commits ? found : 'it did not tell its commit settings',
@@ -159,14 +171,14 @@ export class Checkups {
     const outcome = await checkServer(server.ports.sql, clock, signal, outputPlugins(ha.memory.settings)).catch(
       errorText,
     )
-    this.#found = typeof outcome === 'string' ? outcome : outcome.found
+    this.#lastCheckup = typeof outcome === 'string' ? outcome : outcome.found
     if (typeof outcome === 'string') return { failed: true }
     const before = problems.list
-    this.#faultless = null
+    this.#lastCleanFileCheck = null
     await runTask('accessFiles')
     for (const { code, text } of defectsIn(outcome.found))
       if (problems.report(code, text)) log.warning(`Checkup: ${text}`)
-    this.#isPending = false
+    this.#awaitsFirstCheckup = false
     if (problems.list !== before) wake()
     return { nextMs: Math.max(TASKS.checkup.everyMs, outcome.databases * PER_DATABASE_MS) }
   }
@@ -190,7 +202,7 @@ export class Checkups {
     const missing = missingProtections({ outranksServer: postmaster && outranks(postmaster.pid), lockRefusal })
     const { connector, superuserKeywords } = server.ports.sql
     const own = latentFaults(config(), (sql) =>
-      askOnce({ connector, clock: ha.clock }, superuserKeywords, { sql, limitMs: ASK_MS }, signal),
+      askOnce({ connector, clock: ha.clock }, superuserKeywords, { sql, limitMs: QUERY_LIMIT_MS }, signal),
     )
     return [...(await Promise.all([own, this.#tryLogins()])).flat(), ...missing]
   }

@@ -2,7 +2,7 @@ import { elapsedMs, type Instant } from '../../cluster/time.ts'
 
 const MINUTE_MS = 60_000
 
-interface Horizon {
+interface ForecastSettings {
   /** The least time between two samples. */
   readonly everyMs: number
   /** Samples over a shorter time give no forecast. */
@@ -19,7 +19,7 @@ interface Horizon {
  * `leastMs` and `burstSamples` make the forecast ignore a checkpoint, a sort or a backup. `ahead` keeps a bulk load of ten minutes from predicting a
  * full disk tomorrow.
  */
-const STEADY_GROWTH: Horizon = {
+const STEADY_GROWTH: ForecastSettings = {
   everyMs: MINUTE_MS,
   leastMs: 10 * MINUTE_MS,
   spansMs: [30 * MINUTE_MS, 360 * MINUTE_MS],
@@ -30,7 +30,7 @@ const STEADY_GROWTH: Horizon = {
  * The settings of the forecast while a slot or the archiver, for example, retains WAL. It reacts within seconds, because such WAL is not freed by
  * itself and may fill a disk within a minute.
  */
-export const RETAINED: Horizon = {
+export const RETAINED: ForecastSettings = {
   everyMs: 1000,
   leastMs: 2000,
   spansMs: [5 * MINUTE_MS],
@@ -47,37 +47,41 @@ interface Sample {
 /** Predicts when a disk will be full at the current rate. */
 export class DiskTrend {
   readonly #samples: Sample[] = []
-  readonly #horizon: Horizon
+  readonly #settings: ForecastSettings
 
   constructor(horizon = STEADY_GROWTH) {
-    this.#horizon = horizon
+    this.#settings = horizon
   }
 
   note(at: Instant, freeBytes: number, boundedBytes = 0): void {
     const last = this.#samples.at(-1)
-    if (last && elapsedMs(last.at, at) < this.#horizon.everyMs) return
+    if (last && elapsedMs(last.at, at) < this.#settings.everyMs) return
     this.#samples.push({ at, freeBytes, boundedBytes })
     const [first] = this.#samples
-    if (first && elapsedMs(first.at, at) > Math.max(...this.#horizon.spansMs)) this.#samples.shift()
+    if (first && elapsedMs(first.at, at) > Math.max(...this.#settings.spansMs)) this.#samples.shift()
   }
 
   /** Returns the time from the last sample until the disk is full, or `null` if it is not filling or the samples are too few. */
   fullInMs(): number | null {
     const last = this.#samples.at(-1)
     if (!last) return null
-    const forecasts = this.#horizon.spansMs.flatMap((spanMs) => {
+    const forecasts = this.#settings.spansMs.flatMap((spanMs) => {
       const recent = this.#samples.filter(({ at }) => elapsedMs(at, last.at) <= spanMs)
-      return forecast(recent, last, this.#horizon) ?? []
+      return forecast(recent, last, this.#settings) ?? []
     })
     return forecasts.length === 0 ? null : Math.min(...forecasts)
   }
 }
 
 /** Extrapolates the least-squares line through the samples. */
-function forecast(samples: readonly Sample[], last: Sample, { leastMs, ahead, burstSamples }: Horizon): number | null {
+function forecast(
+  samples: readonly Sample[],
+  last: Sample,
+  { leastMs, ahead, burstSamples }: ForecastSettings,
+): number | null {
   const [first] = samples
-  const seenMs = first ? elapsedMs(first.at, last.at) : 0
-  if (!first || seenMs < leastMs) return null
+  const sampledMs = first ? elapsedMs(first.at, last.at) : 0
+  if (!first || sampledMs < leastMs) return null
   const mean = (value: (sample: Sample) => number): number =>
     samples.reduce((sum, sample) => sum + value(sample), 0) / samples.length
   const level = ({ freeBytes, boundedBytes }: Sample): number => freeBytes + boundedBytes
@@ -87,10 +91,10 @@ function forecast(samples: readonly Sample[], last: Sample, { leastMs, ahead, bu
   const fullInMs = last.freeBytes / -bytesPerMs
   // If a disk was full for a while and has its space back, the fitted line may still fall. So the free space must really have fallen, from the first
   // sample to the last, by at least half of what the line says.
-  const hasRecovered = level(first) - level(last) < (-bytesPerMs * seenMs) / 2
+  const hasRecovered = level(first) - level(last) < (-bytesPerMs * sampledMs) / 2
   if (burstSamples && [isPastBurst, haveBurstsEnded].some((isOver) => isOver(samples.map(level), burstSamples)))
     return null
-  return bytesPerMs < 0 && !hasRecovered && fullInMs < seenMs * ahead ? Math.round(fullInMs) : null
+  return bytesPerMs < 0 && !hasRecovered && fullInMs < sampledMs * ahead ? Math.round(fullInMs) : null
 }
 
 /**

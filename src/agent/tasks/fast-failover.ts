@@ -18,7 +18,7 @@ const TICKET = /^[\da-f-]{36}$/
  */
 export function peerLeasePorts(
   parts: Pick<AgentParts, 'settings' | 'store' | 'peers' | 'peerGuard' | 'timeGuard' | 'server'>,
-  address: VirtualAddress | null,
+  virtualIp: VirtualAddress | null,
   storeServers: Pick<StoreServers, 'known'>,
 ): PeerLeasePorts {
   const { settings, peers, store } = parts
@@ -26,12 +26,13 @@ export function peerLeasePorts(
   const isGuarded = hasGuard(settings.config)
   return {
     lock: store,
-    guard: address ? withAddress(parts.peerGuard, address) : parts.peerGuard,
+    guard: virtualIp ? withVirtualIp(parts.peerGuard, virtualIp) : parts.peerGuard,
     // While the agent is away, the lease guard can renew the peer lease for a grace period by statements (echoes) on the voters' PostgreSQL.
     echoes: {
-      // Clients of a virtual IP would have no server for the whole grace, where a failover gives them one.
+      // With a virtual IP no echo is opened, and the reason is returned. That IP expires while the agent is away, so
+      // its clients would have no server for the whole grace period, whereas a failover gives them one.
       open: async (member, terms) =>
-        address
+        virtualIp
           ? 'the virtual IP expires while the agent is away'
           : parts.peerGuard.addEcho(terms, () => guardSessions.logIn(member)),
       look: (session, signal) => guardSessions.look(session, signal),
@@ -70,7 +71,7 @@ export function peerLeasePorts(
 }
 
 /** Wraps the guard of the peer lease, so that the virtual IP expires together with that lease. */
-function withAddress(guard: PeerGuard, address: VirtualAddress): PeerGuard {
+function withVirtualIp(guard: PeerGuard, virtualIp: VirtualAddress): PeerGuard {
   // The virtual IP gets no lifetime while the guard starts. If the start failed, `unbind` would never be called to remove that lifetime.
   let isStarting = false
   return {
@@ -84,16 +85,16 @@ function withAddress(guard: PeerGuard, address: VirtualAddress): PeerGuard {
       isStarting = true
       const failure = await guard.bind(until, killAfterMs, terms)
       isStarting = false
-      if (failure === null) address.holdUntil(until)
+      if (failure === null) virtualIp.holdUntil(until)
       return failure
     },
     extend(until) {
       guard.extend(until)
-      if (!isStarting) address.holdUntil(until)
+      if (!isStarting) virtualIp.holdUntil(until)
     },
     async unbind() {
       // The address is made permanent first, because a package upgrade kills the agent as soon as the guard is unbound.
-      await address.holdForGood()
+      await virtualIp.holdForGood()
       await guard.unbind()
     },
   }

@@ -56,7 +56,7 @@ export class FormerPrimaries {
   async find(search: PrimarySearch, budget: Budget): Promise<readonly StrayPrimary[]> {
     const found = await Promise.all(
       [...this.#entries.values()].map(async (entry) => {
-        const stray = await asStray(entry.member, search, budget)
+        const stray = await checkStillPrimary(entry.member, search, budget)
         if (stray) entry.at = search.clock.now()
         return stray ?? []
       }),
@@ -69,13 +69,15 @@ export class FormerPrimaries {
  * Returns the remembered server if it still is a primary beside the leader. It is a namesake if an agent on another host now has its member
  * name.
  */
-async function asStray(member: Member, search: PrimarySearch, budget: Budget): Promise<StrayPrimary | null> {
+async function checkStillPrimary(member: Member, search: PrimarySearch, budget: Budget): Promise<StrayPrimary | null> {
   const { view, self } = search
   const { name, data } = member
   const address = authority(data.connUrl) ?? ''
   const listed = name === self.name ? self : memberNamed(view, name)?.data
   if (listed && isElsewhere(data, listed)) {
-    const [former, current] = await Promise.all([data, listed].map((one) => primaryAt(one, name, search, budget)))
+    const [former, current] = await Promise.all(
+      [data, listed].map((one) => primaryStartTimeAt(one, name, search, budget)),
+    )
     // The postmasters' start times are compared, because the member's old and new address may lead to the same server.
     return former && former !== current ? { name, address, isNamesake: true } : null
   }
@@ -85,7 +87,7 @@ async function asStray(member: Member, search: PrimarySearch, budget: Budget): P
 }
 
 /** Returns the postmaster's start time, which identifies the server. It is `null` unless a running primary of that name and cluster answers. */
-async function primaryAt(
+async function primaryStartTimeAt(
   { apiUrl }: Addresses,
   name: string,
   { ask, view }: PrimarySearch,

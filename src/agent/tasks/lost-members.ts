@@ -8,12 +8,13 @@ import type { LostMember, RaftGroup } from '../../ports/insight.ts'
 const REMEMBERED_MS = 24 * 3_600_000
 
 /** What the key of a member tells about when its agent last ran. */
-interface Trace {
+interface MemberActivity {
   readonly data: MemberData
   /** When the member's published WAL position last changed, which proves that its agent ran. It is `null` if no change has been seen yet. */
   readonly movedAt: Instant | null
   /** Since when another member has been ahead in the WAL, while this member, which should follow at once, has published no new position. */
   readonly overdueAt: Instant | null
+  /** When the member's key was first found missing; `null`: it exists. */
   readonly goneAt: Instant | null
 }
 
@@ -23,22 +24,22 @@ interface Trace {
  */
 export class LostMembers {
   #view: ClusterView | null = null
-  readonly #traces = new Map<string, Trace>()
+  readonly #activity = new Map<string, MemberActivity>()
 
   note(view: ClusterView | null, now: Instant): void {
     if (!view || view === this.#view) return
     this.#view = view
-    for (const [name, trace] of this.#traces) {
+    for (const [name, activity] of this.#activity) {
       if (memberNamed(view, name)) continue
-      const goneAt = trace.goneAt ?? now
+      const goneAt = activity.goneAt ?? now
       // A member that published the state `stopped` is not lost, unless it left with the data of another cluster.
-      const hasLeft = trace.data.state === 'stopped' && !hasForeignData(trace.data)
-      if (hasLeft || elapsedMs(goneAt, now) > REMEMBERED_MS) this.#traces.delete(name)
-      else this.#traces.set(name, { ...trace, goneAt })
+      const hasLeft = activity.data.state === 'stopped' && !hasForeignData(activity.data)
+      if (hasLeft || elapsedMs(goneAt, now) > REMEMBERED_MS) this.#activity.delete(name)
+      else this.#activity.set(name, { ...activity, goneAt })
     }
     const newest = Math.max(...view.members.map(({ data }) => data.xlogLocation ?? 0))
     for (const { name, data } of view.members)
-      this.#traces.set(name, nextTrace(this.#traces.get(name), data, newest, now))
+      this.#activity.set(name, nextActivity(this.#activity.get(name), data, newest, now))
   }
 
   list(
@@ -46,7 +47,7 @@ export class LostMembers {
     { ttlMs, loopWaitMs, removedMembers }: Pick<ClusterSettings, 'ttlMs' | 'loopWaitMs' | 'removedMembers'>,
     group: RaftGroup | null = null,
   ): readonly LostMember[] {
-    return [...this.#traces].flatMap(([name, { data, movedAt, overdueAt, goneAt }]) => {
+    return [...this.#activity].flatMap(([name, { data, movedAt, overdueAt, goneAt }]) => {
       const { apiUrl } = data
       const raftAddress = raftAddressOf(data)
       if (goneAt !== null) {
@@ -78,10 +79,15 @@ function hasForeignData({ problems }: MemberData): boolean {
   return problems.some(({ code }) => code === 'foreign_data')
 }
 
-function nextTrace(before: Trace | undefined, data: MemberData, newest: number, now: Instant): Trace {
-  const same = before?.goneAt === null && before.data.xlogLocation === data.xlogLocation ? before : null
-  const keepsUp = data.role === 'primary' || data.replicationState === 'streaming'
-  const isOverdue = keepsUp && (data.xlogLocation ?? newest) < newest
-  const movedAt = same ? same.movedAt : before ? now : null
-  return { data, movedAt, overdueAt: isOverdue ? (same?.overdueAt ?? now) : null, goneAt: null }
+function nextActivity(
+  before: MemberActivity | undefined,
+  data: MemberData,
+  newest: number,
+  now: Instant,
+): MemberActivity {
+  const unchanged = before?.goneAt === null && before.data.xlogLocation === data.xlogLocation ? before : null
+  const shouldKeepUp = data.role === 'primary' || data.replicationState === 'streaming'
+  const isOverdue = shouldKeepUp && (data.xlogLocation ?? newest) < newest
+  const movedAt = unchanged ? unchanged.movedAt : before ? now : null
+  return { data, movedAt, overdueAt: isOverdue ? (unchanged?.overdueAt ?? now) : null, goneAt: null }
 }

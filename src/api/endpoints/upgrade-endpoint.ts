@@ -3,7 +3,7 @@ import { type Handler, onItsOwn } from '../call.ts'
 import { text } from '../response.ts'
 
 const LIMIT_MS = 8000
-const ARRIVAL_MS = 6000
+const ROUTER_WAIT_MS = 6000
 
 /**
  * `POST /upgrade` makes this member apply the step of a major upgrade that the DCS records, and answers when it has done so. With `?routers=a,b`
@@ -15,7 +15,7 @@ export const followUpgrade: Handler = async ({ query }, call) => {
   const answer = await onItsOwn(call, LIMIT_MS, (budget) => control.followUpgrade?.(budget) ?? NOT_ASKED)
   if (!answer.ok) return text(503, answer.text)
   const routers = query.get('routers')?.split(',').filter(isRouterName) ?? []
-  const missing = await control.routing.awaitArrivals(routers, ARRIVAL_MS, call.signal)
+  const missing = await control.routing.awaitArrivals(routers, ROUTER_WAIT_MS, call.signal)
   return missing.length === 0
     ? text(200, answer.text)
     : text(503, `these routers have not arrived: ${missing.join(', ')}`)

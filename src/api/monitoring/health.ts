@@ -37,31 +37,31 @@ function isHealthy({ path: asked, query }: Target, picture: Picture): boolean {
   const path = asked === '/' ? '/primary' : asked
   const has = (...words: readonly string[]): boolean => words.some((word) => path.includes(word))
   const ok = conditions(picture, query)
-  const tagged = (condition: boolean): boolean => condition && tagsMatch(picture.status.configuredTags, query)
+  const withTags = (condition: boolean): boolean => condition && tagsMatch(picture.status.configuredTags, query)
   const leads = ok.primary || ok.standbyLeader
   const { standby } = picture
 
   if (has('standby_leader', 'standby-leader')) return ok.standbyLeader
   if (has('leader')) return ok.leader
   if (has('master', 'primary', 'read-write')) return ok.primary
-  if (has('replica')) return tagged(ok.replica)
-  if (has('read-only') && !has('sync', 'quorum')) return tagged(leads || ok.replica)
-  if (has('health')) return tagged(picture.state === 'running')
+  if (has('replica')) return withTags(ok.replica)
+  if (has('read-only') && !has('sync', 'quorum')) return withTags(leads || ok.replica)
+  if (has('health')) return withTags(picture.state === 'running')
   switch (path) {
     case '/sync':
     case '/synchronous':
-      return tagged(standby === 'sync_standby' && ok.replica)
+      return withTags(standby === 'sync_standby' && ok.replica)
     case '/quorum':
-      return tagged(standby === 'quorum_standby' && ok.replica)
+      return withTags(standby === 'quorum_standby' && ok.replica)
     case '/async':
     case '/asynchronous':
       // Without a view of the DCS, a standby cannot know that it is not a synchronous one.
-      return tagged(picture.status.view !== null && standby === null && ok.replica)
+      return withTags(picture.status.view !== null && standby === null && ok.replica)
     case '/read-only-quorum':
-      return tagged(leads || (standby === 'quorum_standby' && ok.replica))
+      return withTags(leads || (standby === 'quorum_standby' && ok.replica))
     case '/read-only-sync':
     case '/read-only-synchronous':
-      return tagged(leads || (standby === 'sync_standby' && ok.replica))
+      return withTags(leads || (standby === 'sync_standby' && ok.replica))
     default:
       return false
   }
@@ -70,6 +70,7 @@ function isHealthy({ path: asked, query }: Target, picture: Picture): boolean {
 function conditions(picture: Picture, query: Target['query']): Conditions {
   const { status, role } = picture
   const replica = isReplicaOk(picture, query)
+  // In a pause without the DCS, the lock is unknown and the server's role alone decides.
   if (!status.view && status.settings.paused) {
     const primary = role === 'primary'
     const standbyLeader = role === 'standby_leader'
@@ -99,7 +100,7 @@ function conditions(picture: Picture, query: Target['query']): Conditions {
  * A commit stall shorter than this passes `?writable=true`, because load balancers close all sessions when the check fails. Commits that are only
  * delayed, by a disk frozen for a snapshot or by a change of the synchronous standby, still succeed.
  */
-const COMMIT_PATIENCE_MS = 12_000
+const TOLERATED_COMMIT_STALL_MS = 12_000
 
 function isWritable({ observation, status }: Picture): boolean {
   if (observation?.inRecovery !== false || status.awaitsStandbys) return false
@@ -108,7 +109,9 @@ function isWritable({ observation, status }: Picture): boolean {
   if (observation.writeLimit === 'wraparound') return false
   const stall = writeStall(status.progress ?? PROGRESSING)
   if (stall === null) return true
-  return !['not_responding', 'login_fails', 'unreachable'].includes(stall.cause) && stall.forMs < COMMIT_PATIENCE_MS
+  return (
+    !['not_responding', 'login_fails', 'unreachable'].includes(stall.cause) && stall.forMs < TOLERATED_COMMIT_STALL_MS
+  )
 }
 
 function isReplicaOk(picture: Picture, query: Target['query']): boolean {
@@ -126,7 +129,7 @@ function isReplicaOk(picture: Picture, query: Target['query']): boolean {
 }
 
 function isLagging({ status, observation }: Picture, lag: string | undefined): boolean {
-  const limit = lag === undefined ? undefined : size(lag)
+  const limit = lag === undefined ? undefined : parseSizeCached(lag)
   if (limit === undefined) return false
   const reference = maxLsn(status.view?.status.lastLsn, observation?.walReceiver?.latestEndLsn)
   return reference > 0 && reference > (observation?.replayedLsn ?? 0) + limit
@@ -136,7 +139,7 @@ const SIZES_KEPT_MAX = 100
 const sizes = new Map<string, number | undefined>()
 
 /** Parses a size such as `10MB`. The result is cached, because load balancers send the same text for ever. */
-function size(text: string): number | undefined {
+function parseSizeCached(text: string): number | undefined {
   if (!sizes.has(text)) {
     if (sizes.size >= SIZES_KEPT_MAX) sizes.clear()
     sizes.set(text, parseInteger(text, 'B'))

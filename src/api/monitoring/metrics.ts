@@ -1,3 +1,5 @@
+// Defines the Prometheus metrics of `GET /metrics`, and prints them.
+
 import { INSTANCE_STATES } from '../../cluster/instance.ts'
 import { failoverPriority } from '../../cluster/keys/tags.ts'
 import { lockOwner } from '../../cluster/keys/view.ts'
@@ -26,7 +28,7 @@ export interface Outlook {
   /** How many members could take over from this one now. It is `null` if this member does not lead, is alone, or has not asked them yet. */
   readonly successors: number | null
   readonly isNoFailoverAccepted?: boolean
-  /** For each other member, whether it is silent. Only the leader tells. */
+  /** For each other member, whether its agent has stopped answering. Only the leader reports this. */
   readonly silences?: ReadonlyMap<string, boolean> | undefined
   /** The time until the leader's lease ends, or `null` if this member does not lead. */
   readonly leaseLeftMs: number | null
@@ -375,7 +377,7 @@ export const METRICS: readonly Metric[] = [
 
 /** The metrics of an agent that waits for its Raft group. It has not inspected its server, so it reports no role, and only the problem `code`. */
 export function waitingMetrics({ scope, name }: Pick<MemberStatus, 'scope' | 'name'>, code: string): string {
-  const member = `scope="${label(scope)}",name="${label(name)}"`
+  const member = `scope="${escapeLabel(scope)}",name="${escapeLabel(name)}"`
   const samples: Readonly<Record<string, string>> = {
     patroni_primary: `{${member}} 0`,
     patroni_standby_leader: `{${member}} 0`,
@@ -389,15 +391,17 @@ export function waitingMetrics({ scope, name }: Pick<MemberStatus, 'scope' | 'na
 
 /** The body of `GET /metrics`, in the text format of Prometheus. */
 export function metricsText(picture: Picture, outlook: Outlook, metrics: readonly Metric[] = METRICS): string {
-  const member = `scope="${label(picture.status.scope)}",name="${label(picture.status.name)}"`
+  const member = `scope="${escapeLabel(picture.status.scope)}",name="${escapeLabel(picture.status.name)}"`
   return metrics
     .map(({ name, type, help, value }) => {
       const found = value({ ...picture, ...outlook })
       if (found === null) return ''
       const lines =
         typeof found === 'object'
-          ? found.map((one) => `${name}{${member},${one.label[0]}="${label(one.label[1])}"} ${shown(one.value)}\n`)
-          : [`${name}{${member}} ${shown(found)}\n`]
+          ? found.map(
+              (one) => `${name}{${member},${one.label[0]}="${escapeLabel(one.label[1])}"} ${sampleValue(one.value)}\n`,
+            )
+          : [`${name}{${member}} ${sampleValue(found)}\n`]
       if (lines.length === 0) return ''
       const values = name === 'patroni_postgres_state' ? `${STATE_VALUES}\n` : ''
       return `# HELP ${name} ${help}\n${values}# TYPE ${name} ${type}\n${lines.join('')}`
@@ -405,7 +409,7 @@ export function metricsText(picture: Picture, outlook: Outlook, metrics: readonl
     .join('')
 }
 
-function shown(value: Value): number | string {
+function sampleValue(value: Value): number | string {
   return typeof value === 'boolean' ? Number(value) : value
 }
 
@@ -414,7 +418,7 @@ function synchronousStandbys({ name, holdsLock, settings, view }: MemberStatus):
   return view.sync.leader === null ? 0 : view.sync.voters.filter((voter) => voter !== name).length
 }
 
-function label(value: string): string {
+function escapeLabel(value: string): string {
   return value.replace(/[\\"\n]/g, (c) => (c === '\n' ? '\\n' : `\\${c}`))
 }
 

@@ -8,9 +8,9 @@ import { FAILED, isWorthAsking, type Look, NOT_ASKED } from './picture.ts'
 /** One observation of the server serves all health checks for this long (spec rest-api.md 21.19). */
 const SHARED_FOR_MS = 1_000
 /** The timeout for one observation of the server. The query has a statement timeout of 2 s, but a frozen server does not enforce that. */
-const LOOK_LIMIT_MS = 2_500
+const QUERY_LIMIT_MS = 2_500
 /** While the server is known not to answer, a caller waits only this long for it. */
-const PATIENCE_WHEN_FAILED_MS = 250
+const WAIT_AFTER_FAILURE_MS = 250
 /** The timeout of `fresh`. It is below the 2 s that other members wait for this member's status in an election, to leave time for the network. */
 const FRESH_LIMIT_MS = 1_800
 const FRESH_MAX_AGE_MS = 10
@@ -19,7 +19,7 @@ const FIRST_ANSWER_MS = 2_000
 /** A server counts as just started for this long. */
 const JUST_STARTED_MS = 10_000
 
-interface Seen {
+interface CachedObservation {
   readonly outcome: ObservationOutcome
   /** The time before the query was sent, so the outcome is at least as new as this. */
   readonly at: Instant
@@ -28,14 +28,15 @@ interface Seen {
 }
 
 /**
- * Observes PostgreSQL for REST clients, so that answers are both true and quick. All requests share one observation, which is renewed in the
- * background while clients ask, and no client waits long for a server that hangs.
+ * Queries the local PostgreSQL for the REST server's health checks. All requests share one observation (the result of
+ * the status query), which is renewed in the background while clients ask. No client waits long for a server that
+ * hangs.
  */
 export class Observer {
   readonly #control: Pick<AgentControl, 'observe'>
   readonly #clock: Clock
-  #last: Seen | null = null
-  #running: { readonly done: Promise<void>; readonly since: Instant } | null = null
+  #last: CachedObservation | null = null
+  #pendingQuery: { readonly done: Promise<void>; readonly since: Instant } | null = null
 
   constructor(control: Pick<AgentControl, 'observe'>, clock: Clock) {
     this.#control = control
@@ -49,10 +50,10 @@ export class Observer {
   recent(status: MemberStatus, patienceMs: number): Look | Promise<Look> {
     if (!isWorthAsking(status.state)) return NOT_ASKED
     const last = this.#last
-    if (last && stillHolds(last, status)) {
+    if (last && isStillValid(last, status)) {
       const age = elapsedMs(last.at, this.#clock.now())
       if (age > SHARED_FOR_MS / 2) void this.#refresh(status)
-      if (age <= SHARED_FOR_MS) return lookOf(last.outcome)
+      if (age <= SHARED_FOR_MS) return queryResultOf(last.outcome)
     }
     return this.#wait(status, this.#isComingUp(status) ? Math.max(patienceMs, FIRST_ANSWER_MS) : patienceMs)
   }
@@ -63,7 +64,7 @@ export class Observer {
     const at = this.#clock.now()
     const outcome = await this.#ask(FRESH_MAX_AGE_MS, FRESH_LIMIT_MS)
     this.#remember(outcome, at, status)
-    return lookOf(outcome)
+    return queryResultOf(outcome)
   }
 
   /** Whether the server is starting or has just started, and has neither answered nor hung since. */
@@ -72,7 +73,10 @@ export class Observer {
     return !isKnown && (state !== 'running' || elapsedMs(stateSince, this.#clock.now()) < JUST_STARTED_MS)
   }
 
-  /** A server refuses queries while it starts, and may open at any moment. So such a refusal answers no later request, and is no sign of a hang. */
+  /**
+   * Caches the outcome, unless it is a quick refusal by a server that is not `running` yet. A starting server may
+   * accept connections at any moment, so its refusal must not answer a later request or count as a hang.
+   */
   #remember(outcome: ObservationOutcome, at: Instant, { role, state }: MemberStatus): void {
     const isRefusal = outcome.kind === 'unreachable' && elapsedMs(at, this.#clock.now()) < SHARED_FOR_MS
     this.#last = isRefusal && state !== 'running' ? null : { outcome, at, role, state }
@@ -80,32 +84,34 @@ export class Observer {
 
   async #wait(status: MemberStatus, patienceMs: number): Promise<Look> {
     const hasFailed = this.#last?.outcome.kind === 'unreachable' && this.#last.state === status.state
-    const isJoined = this.#running !== null
+    const sharesEarlierQuery = this.#pendingQuery !== null
     const running = this.#refresh(status)
     const waited = elapsedMs(running.since, this.#clock.now())
-    const limitMs = hasFailed ? Math.max(0, PATIENCE_WHEN_FAILED_MS - waited) : patienceMs
+    const limitMs = hasFailed ? Math.max(0, WAIT_AFTER_FAILURE_MS - waited) : patienceMs
     const timer = new AbortController()
     const inTime = await Promise.race([
       // A starting server may have refused the shared query before this request came, so it is asked once more.
-      running.done.then(() => (isJoined && !this.#last ? this.#refresh(status).done : undefined)).then(() => true),
+      running.done
+        .then(() => (sharesEarlierQuery && !this.#last ? this.#refresh(status).done : undefined))
+        .then(() => true),
       this.#clock.sleep(limitMs, timer.signal).then(() => false),
     ])
     timer.abort()
-    return inTime && this.#last ? lookOf(this.#last.outcome) : FAILED
+    return inTime && this.#last ? queryResultOf(this.#last.outcome) : FAILED
   }
 
   /** Starts an observation, or joins the one under way. */
   #refresh(status: MemberStatus): { readonly done: Promise<void>; readonly since: Instant } {
-    if (this.#running) return this.#running
+    if (this.#pendingQuery) return this.#pendingQuery
     const at = this.#clock.now()
     // The agent caches observations too, and its last one may be from before a change of role or state.
-    const maxAgeMs = !this.#last || stillHolds(this.#last, status) ? SHARED_FOR_MS / 2 : 0
-    const done = this.#ask(maxAgeMs, LOOK_LIMIT_MS).then((outcome) => {
+    const maxAgeMs = !this.#last || isStillValid(this.#last, status) ? SHARED_FOR_MS / 2 : 0
+    const done = this.#ask(maxAgeMs, QUERY_LIMIT_MS).then((outcome) => {
       this.#remember(outcome, at, status)
-      this.#running = null
+      this.#pendingQuery = null
     })
-    this.#running = { done, since: at }
-    return this.#running
+    this.#pendingQuery = { done, since: at }
+    return this.#pendingQuery
   }
 
   /** This returns in time even if the agent's own query does not. */
@@ -131,11 +137,11 @@ export class Observer {
  * An observation from before a change of role or state says nothing about the present. Nor does one of a standby that is being promoted,
  * because the agent learns only later that the promotion has ended.
  */
-function stillHolds({ outcome, role, state }: Seen, status: MemberStatus): boolean {
+function isStillValid({ outcome, role, state }: CachedObservation, status: MemberStatus): boolean {
   const isPromoting = role === 'promoted' && outcome.kind === 'observed' && outcome.observation.inRecovery
   return role === status.role && state === status.state && !isPromoting
 }
 
-function lookOf(outcome: ObservationOutcome): Look {
+function queryResultOf(outcome: ObservationOutcome): Look {
   return outcome.kind === 'observed' ? outcome : FAILED
 }

@@ -32,6 +32,7 @@ export interface ReportFacts {
   readonly archiving: Archiving | null
   /** It is `null` if this member does not check the archive, or has not checked it yet. */
   readonly window: RecoveryWindow | null
+  /** Which backups the archived WAL makes restorable; `null`: unknown. */
   readonly wal: WalVerdict | null
 }
 
@@ -53,7 +54,7 @@ export function backupReport(facts: ReportFacts): JsonObject {
     running: running ? { work: running.work, since: moment(running.sinceMs), ...progress } : null,
     ...(facts.requested && { requested: { ...facts.requested } }),
     failure: failure ? { work: failure.work, at: moment(failure.atMs), reason: failure.reason } : null,
-    due: due ? nextOf(due) : null,
+    due: due ? nextBackupDocument(due) : null,
     archiving: archiving ? { state: archiving.state, last_archived_at: moment(archiving.lastArchivedMs) } : null,
     series: repository && seriesOf(repository),
     // The Kubernetes operator treats every backup before this time as expired. So the time is that of the oldest backup, even if it cannot be
@@ -95,7 +96,7 @@ function seriesOf({ database, databaseId = '1' }: Repository): JsonObject | null
   return database && { id: `${database.systemIdentifier}-${databaseId}`, version: database.version }
 }
 
-function nextOf(due: ReturnType<typeof dueBackup>): JsonObject {
+function nextBackupDocument(due: ReturnType<typeof dueBackup>): JsonObject {
   return due.kind === 'backup'
     ? { type: due.type, at: moment(due.sinceMs), is_due: true }
     : { type: due.next.type, at: moment(due.next.atMs), is_due: false }

@@ -5,8 +5,9 @@ import { withSocketFolder } from '../../pg-tools/copy.ts'
 import { runTool, type ToolOutcome } from '../../pg-tools/tool.ts'
 
 /**
- * The list of the copied clusters that may write to a repository (core/writers.ts). Each entry is a file that the tool mistakes neither for WAL
- * nor for a backup.
+ * A cluster that was copied from a backup has the system identifier of its original, so the backup tool cannot keep it
+ * from writing into the original's repository. So the repository lists the IDs of the copies that may write to it, its
+ * writers (core/writers.ts). Each entry is a file that the tool mistakes neither for WAL nor for a backup.
  */
 export interface WriterFiles {
   /** This command prints the IDs of the writers among other text. */
@@ -18,10 +19,13 @@ export interface WriterFiles {
 }
 
 const LIMIT_MS = 60_000
-const NAME = 'matriarch-writer-'
-const IDS = new RegExp(`(?<=${NAME})[-0-9a-f]{36}`, 'g')
-/** The archive has a folder for each major version. Each is listed by itself, because a recursive listing would include every WAL segment. */
-const LIST_VERSIONS = `set -e; all=$("$@" repo-ls "$0"); for one in $all; do case $one in [0-9]*-*) "$@" --filter=^${NAME} repo-ls "$0/$one";; esac; done`
+const FILE_PREFIX = 'matriarch-writer-'
+const IDS = new RegExp(`(?<=${FILE_PREFIX})[-0-9a-f]{36}`, 'g')
+/**
+ * A shell script that lists pgBackRest's entries. The archive has a folder for each major version. Each is listed by
+ * itself, because a recursive listing would include every WAL segment.
+ */
+const LIST_VERSIONS = `set -e; all=$("$@" repo-ls "$0"); for one in $all; do case $one in [0-9]*-*) "$@" --filter=^${FILE_PREFIX} repo-ls "$0/$one";; esac; done`
 
 function writerFiles(listCommand: readonly string[], add: WriterFiles['add']): WriterFiles {
   return {
@@ -39,11 +43,11 @@ function writerFiles(listCommand: readonly string[], add: WriterFiles['add']): W
  * that writes a file into the repository.
  */
 export function pgBackRestWriters(command: readonly string[], stanza: string): WriterFiles {
-  const words = [...command, `--stanza=${stanza}`, '--log-level-console=off', '--log-level-stderr=warn']
-  return writerFiles(['sh', '-c', LIST_VERSIONS, `archive/${stanza}`, ...words], (id, signal) =>
+  const argv = [...command, `--stanza=${stanza}`, '--log-level-console=off', '--log-level-stderr=warn']
+  return writerFiles(['sh', '-c', LIST_VERSIONS, `archive/${stanza}`, ...argv], (id, signal) =>
     withSocketFolder(async (folder) => {
-      await writeFile(join(folder, NAME + id), `${id}\n`)
-      return runTool([...words, ...PUSH_NOW, join(folder, NAME + id)], { limitMs: LIMIT_MS, signal })
+      await writeFile(join(folder, FILE_PREFIX + id), `${id}\n`)
+      return runTool([...argv, ...PUSH_NOW, join(folder, FILE_PREFIX + id)], { limitMs: LIMIT_MS, signal })
     }),
   )
 }
@@ -51,6 +55,6 @@ export function pgBackRestWriters(command: readonly string[], stanza: string): W
 export function walGWriters(command: readonly string[]): WriterFiles {
   const put = [...command, 'st', 'put', '--force', '--no-compress', '--no-encrypt', '--read-stdin']
   return writerFiles([...command, 'st', 'ls'], (id, signal) =>
-    runTool([...put, NAME + id], { limitMs: LIMIT_MS, signal, input: `${id}\n` }),
+    runTool([...put, FILE_PREFIX + id], { limitMs: LIMIT_MS, signal, input: `${id}\n` }),
   )
 }

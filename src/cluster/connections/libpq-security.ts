@@ -1,3 +1,6 @@
+// Reads and checks libpq's keywords for TLS and authentication. The built-in client does not use libpq, so it must
+// refuse a requirement that it cannot enforce rather than ignore it.
+
 type Keywords = Readonly<Record<string, string>>
 
 /** These libpq keywords for encryption and authentication have an environment variable. `sslpassword` has none. */

@@ -117,12 +117,12 @@ export class ViewReader {
   }
 
   #readMember(name: string, stored: StoredValue): Member | null {
-    let known = this.#members.get(name)
-    if (!known) {
-      known = new ParseCache((given) => (given ? parseMember(name, given.text, given.version, given.session) : null))
-      this.#members.set(name, known)
+    let cache = this.#members.get(name)
+    if (!cache) {
+      cache = new ParseCache((given) => (given ? parseMember(name, given.text, given.version, given.session) : null))
+      this.#members.set(name, cache)
     }
-    return known.of(stored)
+    return cache.of(stored)
   }
 }
 

@@ -1,3 +1,6 @@
+// A member is unfit to lead if it has a defect that the leader does not have. A defect is a problem that only shows
+// once clients query that member as their primary.
+
 import { isVersionBelow } from '../keys/member.ts'
 import { type ClusterView, leaderMember, memberNamed } from '../keys/view.ts'
 import type { MemberProblem, ProblemCode } from './member-problem.ts'
@@ -17,18 +20,18 @@ export function isDefect({ code }: Pick<MemberProblem, 'code'>): boolean {
 /**
  * Returns the defects, such as a missing library, that clients would newly meet if this member took over. A defect that the leader has too is
  * left out.
- * @param ofLeader the leader's problems from its own REST answer, which is newer than its member key
+ * @param leaderProblems the leader's problems from its own REST answer, which is newer than its member key
  */
 export function unfitness(
   view: ClusterView,
   name: string,
-  ofLeader: readonly MemberProblem[] = [],
+  leaderProblems: readonly MemberProblem[] = [],
 ): readonly MemberProblem[] {
   const leader = leaderMember(view)?.data
   // An older leader makes no such checks, so it may have the same defects without reporting them.
   if (leader && isVersionBelow(leader.agentVersion, CHECKS_SINCE)) return []
   const own = memberNamed(view, name)?.data.problems ?? []
-  const shared = [...(leader?.problems ?? []), ...ofLeader]
+  const shared = [...(leader?.problems ?? []), ...leaderProblems]
   return own.filter((problem) => isDefect(problem) && !shared.some((other) => covers(other, problem)))
 }
 
@@ -53,16 +56,20 @@ function causesOf({ code, text }: MemberProblem): {
   readonly isCut: boolean
 } {
   const [, count = '1', list = text] = /\((\d+)\): (.*)$/.exec(text) ?? []
-  const isCut = list.endsWith('…')
+  const isTruncated = list.endsWith('…')
   const causes =
     code === 'collation_mismatch'
       ? (list.match(/\([^()]*\)/g) ?? [])
-      : list.split(', ').slice(0, isCut ? -1 : undefined)
-  return { causes: causes.length > 0 ? causes : [list], count: Number(count), isCut }
+      : list.split(', ').slice(0, isTruncated ? -1 : undefined)
+  return { causes: causes.length > 0 ? causes : [list], count: Number(count), isCut: isTruncated }
 }
 
 /** @returns words that follow the member's name in a message, or `null` if no defect is known */
-export function unfitnessWords(view: ClusterView, name: string, ofLeader?: readonly MemberProblem[]): string | null {
-  const words = unfitness(view, name, ofLeader).map(({ code }) => DEFECTS[code])
+export function unfitnessWords(
+  view: ClusterView,
+  name: string,
+  leaderProblems?: readonly MemberProblem[],
+): string | null {
+  const words = unfitness(view, name, leaderProblems).map(({ code }) => DEFECTS[code])
   return words.length === 0 ? null : words.join(' and ')
 }

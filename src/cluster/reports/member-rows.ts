@@ -81,6 +81,9 @@ function memberRow(member: Member, view: ClusterView, settings: ClusterSettings)
   }
 }
 
+/**
+ * The logical slots that a failover must preserve, and of which this standby has no copy, or only an unverified one.
+ */
 function unreadySlots({ data }: Member, view: ClusterView): JsonObject {
   const { missing, unverified } = slotShortfall(requiredSlots(view.status.logicalSlots), data.logicalSlots)
   const slots = [...missing, ...unverified]
@@ -103,9 +106,12 @@ function text(value: Json | undefined): string {
  * exception, because it is catching up through the older timelines.
  */
 function isOnLeadersTimeline({ data }: Member, view: ClusterView): boolean {
-  const leaders = leaderMember(view)?.data.timeline ?? null
+  const leaderTimeline = leaderMember(view)?.data.timeline ?? null
   return (
-    leaders === null || data.timeline === null || data.timeline === leaders || data.replicationState === 'streaming'
+    leaderTimeline === null ||
+    data.timeline === null ||
+    data.timeline === leaderTimeline ||
+    data.replicationState === 'streaming'
   )
 }
 

@@ -62,18 +62,18 @@ export interface Voter {
  * `follows`, the position includes all WAL that the standby confirmed to the earlier primary.
  */
 export function voteOf(
-  seen: Standby,
+  standby: Standby,
   { view, proof, isIncomplete, heardTimeline, promotionFailed, seesPrimary }: Voter,
 ): Vote {
   return {
-    walEnd: isIncomplete === false ? provenWalEnd(seen, proof) : null,
+    walEnd: isIncomplete === false ? provenWalEnd(standby, proof) : null,
     isIncomplete: isIncomplete === true,
-    follows: view && followedLeader(seen, view),
-    ...(proof?.replayed && proof.run === runOf(seen) ? { replayed: proof.replayed } : {}),
+    follows: view && followedLeader(standby, view),
+    ...(proof?.replayed && proof.run === runOf(standby) ? { replayed: proof.replayed } : {}),
     ...(heardTimeline ? { heardTimeline } : {}),
     ...(promotionFailed ? { promotionFailed } : {}),
     ...(seesPrimary ? { seesPrimary } : {}),
-    ...(seen.replayDelayed || seen.replayPaused ? { replayWaits: true } : {}),
+    ...(standby.replayDelayed || standby.replayPaused ? { replayWaits: true } : {}),
   }
 }
 
@@ -86,10 +86,13 @@ function followedLeader({ walReceiver, configuredSender }: Standby, view: Cluste
   // The `sync` key may name a leader that was never promoted. The old primary can then be recognized only by the role in its member key.
   const mayBePrimary = ({ name, data }: Member): boolean =>
     isSyncLeader(view.sync, name) || data.role === 'primary' || data.role === 'promoted'
-  const harmless = view.members.filter((member) => member.name === leader || !mayBePrimary(member)).map(memberAddress)
-  const isHarmless = (sender: Address | null | undefined): boolean =>
-    !sender || harmless.some(({ host, port }) => host === sender.host.toLowerCase() && port === Number(sender.port))
-  return isHarmless(configuredSender) && isHarmless(walReceiver?.sender) ? leader : null
+  const safeUpstreams = view.members
+    .filter((member) => member.name === leader || !mayBePrimary(member))
+    .map(memberAddress)
+  const isSafeUpstream = (sender: Address | null | undefined): boolean =>
+    !sender ||
+    safeUpstreams.some(({ host, port }) => host === sender.host.toLowerCase() && port === Number(sender.port))
+  return isSafeUpstream(configuredSender) && isSafeUpstream(walReceiver?.sender) ? leader : null
 }
 
 export function printVote(vote: Vote): JsonObject {

@@ -1,3 +1,5 @@
+// Parses cron expressions, and finds their due times in UTC without reading a clock.
+
 import { CronPattern } from 'croner'
 import { utcTimestamp } from '../text/timestamp.ts'
 
@@ -16,7 +18,8 @@ const DAY_MS = 86_400_000
 const DAYS_MAX = 8 * 366
 /** The longest cron expression that is accepted. It is enough to list every value of every field. */
 const LENGTH_MAX = 1000
-const THURSDAY = 4
+/** 1 January 1970 was a Thursday. */
+const EPOCH_WEEKDAY = 4
 /** How many values each field has, from the seconds to the weekdays. */
 const FIELD_SIZES = [60, 60, 24, 31, 12, 7]
 /**
@@ -92,6 +95,6 @@ function valuesOf(flags: readonly number[], lowest: number): readonly number[] {
 /** @param day the number of days since 1970 */
 function isDue({ dates, months, weekdays, needsBoth }: Cron, day: number): boolean {
   const at = utcTimestamp(day * DAY_MS)
-  const fits = [dates.includes(at.day), weekdays.includes((day + THURSDAY) % 7)]
+  const fits = [dates.includes(at.day), weekdays.includes((day + EPOCH_WEEKDAY) % 7)]
   return months.includes(at.month) && (needsBoth ? !fits.includes(false) : fits.includes(true))
 }

@@ -19,24 +19,24 @@ export async function machineWarnings(local: LocalConfiguration, world: World): 
   }
   const directory = textAt(document, ['postgresql', 'bin_dir'])
   const program = textAt(document, ['postgresql', 'bin_name', 'pg_rewind']) || 'pg_rewind'
-  const rewind = REWIND.find((path) => isTruthy(at(document, path)))
+  const rewind = USE_REWIND_PATHS.find((path) => isTruthy(at(document, path)))
   if (rewind && (await world.findExecutable(program, directory)) === null)
     add(rewind, `there is no ${program} in ${directory || 'PATH'}: a former primary could not be rewound`)
   const dataDir = textAt(document, ['postgresql', 'data_dir'])
-  const place = dataDir === '' ? null : await nearest(dataDir, world)
-  if (place !== null && !(await world.isWritable(place)))
-    add(['postgresql', 'data_dir'], `this user may not write in ${place}`)
+  const existingDirectory = dataDir === '' ? null : await nearestExistingDirectory(dataDir, world)
+  if (existingDirectory !== null && !(await world.isWritable(existingDirectory)))
+    add(['postgresql', 'data_dir'], `this user may not write in ${existingDirectory}`)
   for (const { origin } of local.sources)
     if (origin.kind === 'file' && holdsPassword(asWritten(local)) && (await world.isReadableByAll(origin.path)))
-      warnings.push(readable(origin.path))
+      warnings.push(worldReadableWarning(origin.path))
   for (const file of new Set(local.secrets?.files.values()))
-    if (await world.isReadableByAll(file)) warnings.push(readable(file))
+    if (await world.isReadableByAll(file)) warnings.push(worldReadableWarning(file))
   for (const [i, partner] of (await silentPartners(document, world)).entries())
     if (partner !== null) add(['raft', 'partner_addrs', String(i)], `${partner} does not answer: is it started yet?`)
   return warnings
 }
 
-function readable(file: string): Problem {
+function worldReadableWarning(file: string): Problem {
   const message = 'every user of this host can read it, with its passwords: chmod 600'
   return { severity: 'warning', key: '', message, file, line: null }
 }
@@ -60,16 +60,16 @@ async function silentPartners(document: JsonObject, world: World): Promise<reado
   )
 }
 
-const REWIND = [
+const USE_REWIND_PATHS = [
   ['postgresql', 'use_pg_rewind'],
   ['bootstrap', 'dcs', 'postgresql', 'use_pg_rewind'],
 ]
 
 /** Returns the directory itself, or the nearest existing parent in which it would be created. */
-async function nearest(path: string, world: World): Promise<string | null> {
-  for (let place = path; ; place = dirname(place)) {
-    const kind = await world.kind(place)
-    if (kind === 'directory') return place
-    if (kind !== 'missing' || place === dirname(place)) return null
+async function nearestExistingDirectory(path: string, world: World): Promise<string | null> {
+  for (let candidate = path; ; candidate = dirname(candidate)) {
+    const kind = await world.kind(candidate)
+    if (kind === 'directory') return candidate
+    if (kind !== 'missing' || candidate === dirname(candidate)) return null
   }
 }

@@ -1,4 +1,5 @@
-// On an application's host, the members' `GET /cluster` and `GET /config` stand in for the DCS. Patroni's members answer them too.
+// `matriarchctl` on an application's host has only the router's configuration file, and no access to the DCS. There the
+// members' `GET /cluster` and `GET /config` stand in for the DCS. Patroni's members answer them too.
 import { parseMember } from '../../cluster/keys/member.ts'
 import { version } from '../../cluster/keys/stored.ts'
 import { NO_SYNC } from '../../cluster/keys/sync-state.ts'
@@ -12,7 +13,7 @@ import type { Session, Stores } from '../session.ts'
 import type { Site } from './router-file.ts'
 
 /** After the first answer, the other members get this long for theirs. So a lost host delays no read by more. */
-const OTHERS_MS = 250
+const OTHER_ANSWERS_MS = 250
 /** The members do not tell the versions of keys, which only a write would need. */
 const NO_VERSION = version('0')
 
@@ -47,17 +48,17 @@ export function relayedStores(link: Link, { scope, agentUrls }: Site): Stores {
 /** Asks all members. A member that is cut off may answer from its cache, so the answer that knows the latest timeline counts. */
 export async function readThrough(link: Link, site: Site, budget: Budget): Promise<StoreOutcome<ClusterView>> {
   const answers: (ClusterView | string)[] = site.agentUrls.map((url) => `${url}: timed out`)
-  let noteFirstAnswer = (): void => {}
+  let resolveFirstAnswer = (): void => {}
   const firstAnswer = new Promise<void>((resolve) => {
-    noteFirstAnswer = resolve
+    resolveFirstAnswer = resolve
   })
   const all = Promise.all(
     site.agentUrls.map(async (url, i) => {
       answers[i] = await viewFrom(link, url, site.scope, budget)
-      if (typeof answers[i] !== 'string') noteFirstAnswer()
+      if (typeof answers[i] !== 'string') resolveFirstAnswer()
     }),
   )
-  await Promise.race([all, firstAnswer.then(() => inTime(link.clock, OTHERS_MS, all)), aborted(budget.signal)])
+  await Promise.race([all, firstAnswer.then(() => inTime(link.clock, OTHER_ANSWERS_MS, all)), aborted(budget.signal)])
   const timelineOf = ({ members }: ClusterView): number => Math.max(0, ...members.map(({ data }) => data.timeline ?? 0))
   const [value] = answers.filter((one) => typeof one !== 'string').sort((a, b) => timelineOf(b) - timelineOf(a))
   if (value) return { kind: 'done', value }

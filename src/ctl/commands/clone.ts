@@ -68,10 +68,12 @@ export default defineCommand({
     if (port < 1 || port > 65535) throw new CtlError(`--port ${port}: expected a number from 1 to 65535`)
     if (config.member) requireSecrets(config.partial?.unread, /^postgresql\.authentication\.superuser\.password$/)
     const cluster = clusterName(session, args.cluster)
-    const named = await readStorage(session, '--repository', repository, choices)
-    const group = await groupOrNull(session, cluster, stanza === null && tool === null && named === null)
+    const givenStorage = await readStorage(session, '--repository', repository, choices)
+    const group = await groupOrNull(session, cluster, stanza === null && tool === null && givenStorage === null)
+    // Without `--repository` or a backup section in the DCS, the repository is looked up in this host's own
+    // configuration.
     const storage =
-      named ?? (group?.settings.backup || tool === 'wal-g' ? null : await storageOfHost(stanza ?? cluster))
+      givenStorage ?? (group?.settings.backup || tool === 'wal-g' ? null : await storageOfHost(stanza ?? cluster))
     await withStorage(session, storage, async (command) => {
       const origin = await findOrigin(session, cluster, group, {
         tool,

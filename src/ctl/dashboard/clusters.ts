@@ -16,7 +16,7 @@ const READ_MS = 5_000
 const ACT_MS = 90_000
 
 /** The only requests that the page of one cluster may send to its members through this tool. */
-const PASSED_ON = new Set([
+const FORWARDED_REQUESTS = new Set([
   'GET dashboard/journal',
   'GET dashboard/history',
   'GET activity',
@@ -27,11 +27,14 @@ const PASSED_ON = new Set([
   'PATCH config',
 ])
 
-/** Answers the requests of the local browser, for the list of all clusters and for the page of one. */
+/**
+ * The back end of `matriarchctl dashboard`. It answers the requests of the local browser, for the list of all clusters
+ * and for the page of one, by asking the members.
+ */
 export class Clusters {
   readonly #session: Session
   readonly #names: () => Promise<readonly string[]>
-  readonly #asked = new Map<string, { readonly at: Instant; readonly answer: Promise<Asked> }>()
+  readonly #cachedAnswers = new Map<string, { readonly at: Instant; readonly answer: Promise<Asked> }>()
   /** The last state that each cluster reported. */
   readonly #states = new Map<string, ClusterState>()
 
@@ -51,8 +54,8 @@ export class Clusters {
         ? { status: 200, body: JSON.stringify({ ...state, access: 'guarded' }) }
         : { status: 502, body: failed.join('; ') }
     }
-    if (!PASSED_ON.has(`${method} ${endpoint}`)) return { status: 404, body: 'there is no such page' }
-    return this.#passOn(scope, {
+    if (!FORWARDED_REQUESTS.has(`${method} ${endpoint}`)) return { status: 404, body: 'there is no such page' }
+    return this.#forward(scope, {
       method: method as MemberCall['method'],
       endpoint: `${endpoint}${query}`,
       body,
@@ -78,10 +81,10 @@ export class Clusters {
 
   #state(scope: string): Promise<Asked> {
     const now = this.#session.clock.now()
-    const known = this.#asked.get(scope)
+    const known = this.#cachedAnswers.get(scope)
     if (known && elapsedMs(known.at, now) < SHARED_FOR_MS) return known.answer
     const answer = this.#ask(scope)
-    this.#asked.set(scope, { at: now, answer })
+    this.#cachedAnswers.set(scope, { at: now, answer })
     return answer
   }
 
@@ -97,7 +100,7 @@ export class Clusters {
    * Forwards a request of a cluster's page. Any member could take it, so it goes to the member that reported the cluster's state, which is known to
    * be up.
    */
-  async #passOn(scope: string, call: Omit<MemberCall, 'body'> & { readonly body: string }): Promise<LocalAnswer> {
+  async #forward(scope: string, call: Omit<MemberCall, 'body'> & { readonly body: string }): Promise<LocalAnswer> {
     const { members = [], teller } = this.#states.get(scope) ?? (await this.#state(scope)).state ?? {}
     const url = members.find(({ name }) => name === teller)?.apiUrl
     if (!url) return { status: 502, body: 'no member of this cluster could be asked' }

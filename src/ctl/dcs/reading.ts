@@ -14,16 +14,16 @@ import { askWithoutStore, StoreAway } from './without-store.ts'
 /** The time limit for the DCS, including the attempts at all its addresses. It is the tool's `retry_timeout` (spec ctl.md 2.2). */
 export const STORE_LIMIT_MS = 10_000
 /** A command that can ask the members instead waits only this long for the DCS. */
-const STORE_PATIENCE_MS = 3_000
+const SHORT_STORE_LIMIT_MS = 3_000
 
 /** The cluster to work on: as named, or the configured scope. */
 export function clusterName(session: Session, given: string | null): string {
   const name = given ?? session.config.scope
   if (name !== null && name !== '') return name
-  throw new CtlError(noCluster(session))
+  throw new CtlError(noClusterText(session))
 }
 
-function noCluster({ config, program }: Session): string {
+function noClusterText({ config, program }: Session): string {
   if (isRouterFile(config.document))
     return "Only status, why and drill work with the router's file: run this command on a member"
   if (config.foundFile !== null) return `No cluster was named, and ${config.foundFile} has no scope`
@@ -38,7 +38,7 @@ export function groupOrConfigured(session: Session, given: number | null): numbe
 }
 
 /**
- * Reads a cluster. With Citus and without a group, it reads the whole formation.
+ * Reads a cluster. With Citus and without a group, it reads all groups.
  * @throws {StoreAway} with the members' own reports if the DCS does not answer
  */
 export async function readSnapshot(
@@ -60,7 +60,7 @@ export async function readSnapshot(
  */
 export function readSnapshotOrMembers(session: Session, cluster: string, group: number | null): Promise<Snapshot> {
   const canAskMembers = ownAgents(session, cluster, group).length > 0
-  return readSnapshot(session, cluster, group, canAskMembers ? STORE_PATIENCE_MS : STORE_LIMIT_MS)
+  return readSnapshot(session, cluster, group, canAskMembers ? SHORT_STORE_LIMIT_MS : STORE_LIMIT_MS)
 }
 
 async function snapshotOf(session: Session, { cluster, group }: Place, limitMs: number): Promise<Snapshot> {

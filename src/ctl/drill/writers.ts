@@ -1,6 +1,6 @@
 /**
- * The clients of a drill. They record the outcome of every commit, so that the rows which survive the fault can be compared with those that were
- * acknowledged.
+ * The clients of `matriarchctl drill`, which measures what a fault does to writes. They record the outcome of every
+ * commit, so that the rows which survive the fault can be compared with those that were acknowledged.
  */
 
 import { inTime } from '../../ports/clock.ts'
@@ -82,10 +82,10 @@ export class Writers {
       const addresses = this.#addresses.get(target) ?? []
       const sentAt = now()
       const connected = await sql.connect(addresses[turn % addresses.length] ?? {})
-      if (connected.kind === 'failed') this.#recordWithoutWrite(target, sentAt, failed(connected))
+      if (connected.kind === 'failed') this.#recordWithoutWrite(target, sentAt, failedOutcome(connected))
       else {
         this.#sessions.add(connected.session)
-        if ((await this.#use(target, connected.session)) === 'overdue') overdue.push(connected.session)
+        if ((await this.#useSession(target, connected.session)) === 'overdue') overdue.push(connected.session)
         else this.#close(connected.session)
         for (const session of overdue.splice(0, overdue.length - MOST_WAITING)) this.#close(session)
       }
@@ -94,7 +94,7 @@ export class Writers {
   }
 
   /** Uses a session until it breaks, or until a commit on it is overdue. */
-  async #use(target: string | null, session: SqlSession): Promise<'overdue' | 'ended'> {
+  async #useSession(target: string | null, session: SqlSession): Promise<'overdue' | 'ended'> {
     const { clock, now, everyMs } = this.#plan
     const { signal } = this.#stopped
     let isPrimary = false
@@ -116,12 +116,16 @@ export class Writers {
     return 'ended'
   }
 
+  /**
+   * Asks the server for its role before a write is sent. @returns `primary` if it can take one, or else what was
+   * recorded
+   */
   async #probe(target: string | null, session: SqlSession): Promise<Outcome | 'primary'> {
     const { clock, now, table } = this.#plan
     const sentAt = now()
     const answer = await inTime(clock, ANSWER_LIMIT_MS, session.run(table.probe))
     if (answer === null || answer.kind === 'failed')
-      return this.#recordWithoutWrite(target, sentAt, answer ? failed(answer) : NO_ANSWER)
+      return this.#recordWithoutWrite(target, sentAt, answer ? failedOutcome(answer) : NO_ANSWER)
     const [isStandby, readOnly, waiting, server, rowSentAt] = (answer.kind === 'rows' && answer.rows[0]) || []
     if (isStandby === 'f')
       return readOnly === 'off' && Number(waiting) < MOST_WAITING
@@ -183,7 +187,7 @@ const MAY_HAVE_COMMITTED = /^(08|57|58|XX|40003)/
 function outcomeOf(seq: number, answer: SqlAnswer): Outcome {
   if (answer.kind === 'failed') {
     const { sqlState } = answer
-    const refusal = failed(answer)
+    const refusal = failedOutcome(answer)
     return sqlState === null || MAY_HAVE_COMMITTED.test(sqlState) ? { ...refusal, kind: 'unknown', seq } : refusal
   }
   if (answer.kind !== 'rows') return { kind: 'unknown', seq, error: 'the server returned no row', isAnswer: true }
@@ -191,7 +195,7 @@ function outcomeOf(seq: number, answer: SqlAnswer): Outcome {
   return { kind: 'acknowledged', seq, server: answer.rows[0]?.[0] ?? '' }
 }
 
-function failed({ sqlState, message }: SqlFailure): Extract<Outcome, { readonly kind: 'failed' }> {
+function failedOutcome({ sqlState, message }: SqlFailure): Extract<Outcome, { readonly kind: 'failed' }> {
   const error = sqlState === null ? message : `${message} (${sqlState})`
   return { kind: 'failed', error, isAnswer: sqlState !== null || message.includes('ECONNREFUSED') }
 }

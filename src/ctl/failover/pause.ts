@@ -38,8 +38,8 @@ export async function setPause(
     session.noteFailure()
     return
   }
-  const isSure = !wait || (await waitForAll(session, before, paused, { cluster, group }))
-  if (isSure) terminal.write(`Success: cluster management is ${paused ? 'paused' : 'resumed'}\n`)
+  const isSuccess = !wait || (await waitForAll(session, before, paused, { cluster, group }))
+  if (isSuccess) terminal.write(`Success: cluster management is ${paused ? 'paused' : 'resumed'}\n`)
 }
 
 type Answered = Extract<MemberAnswer, { kind: 'answered' }>
@@ -67,16 +67,16 @@ async function waitForAll(
   terminal.write(`'${action}' request sent, waiting until it is recognized by all nodes\n`)
   const seconds = loopWaitSeconds(before)
   const asked = leaderFirst(before)
-  let [now, open] = [before, asked]
-  const isKnown = await poll(session, { everyMs: POLL_MS, limitMs: (seconds + 1) * 1000 }, async () => {
-    now = (await readSnapshot(session, cluster, group)).groups[0]
-    open = asked.filter(({ name }) => memberNamed(now.view, name)?.data.paused === !paused)
-    return open.length === 0
+  let [current, unconfirmed] = [before, asked]
+  const allConfirmed = await poll(session, { everyMs: POLL_MS, limitMs: (seconds + 1) * 1000 }, async () => {
+    current = (await readSnapshot(session, cluster, group)).groups[0]
+    unconfirmed = asked.filter(({ name }) => memberNamed(current.view, name)?.data.paused === !paused)
+    return unconfirmed.length === 0
   })
-  if (isKnown) return true
-  const activeButUnaware = open.filter((target) => hasRewrittenKey(target, now))
+  if (allConfirmed) return true
+  const activeButUnaware = unconfirmed.filter((target) => hasRewrittenKey(target, current))
   if (activeButUnaware.length === 0) {
-    log.warning(`No word yet from ${open.map(({ name }) => name).join(', ')}`)
+    log.warning(`No word yet from ${unconfirmed.map(({ name }) => name).join(', ')}`)
     return true
   }
   const names = activeButUnaware.map(({ name }) => name).join(', ')
@@ -86,6 +86,6 @@ async function waitForAll(
 }
 
 /** Whether the member has written its key since the request, and so should know of the change. */
-function hasRewrittenKey(target: Target, now: Group): boolean {
-  return memberNamed(now.view, target.name)?.version !== target.member.version
+function hasRewrittenKey(target: Target, current: Group): boolean {
+  return memberNamed(current.view, target.name)?.version !== target.member.version
 }

@@ -10,17 +10,17 @@ import { withProgress } from '../term/progress.ts'
 export const QUICK_MS = 10_000
 
 /** These requests change the DCS, so it does not matter which member gets them. */
-const OF_CLUSTER: readonly MemberCall['endpoint'][] = ['config', 'switchover', 'failover']
+const CLUSTER_WIDE_ENDPOINTS: readonly MemberCall['endpoint'][] = ['config', 'switchover', 'failover']
 
-type Called = Pick<Target, 'name' | 'member'> & Partial<Pick<Target, 'group'>>
+type CallTarget = Pick<Target, 'name' | 'member'> & Partial<Pick<Target, 'group'>>
 
 /** Sends one request to a member's REST server. A member without an address counts as unreachable. */
-export async function callMember(session: Session, target: Called, call: MemberCall): Promise<MemberAnswer> {
+export async function callMember(session: Session, target: CallTarget, call: MemberCall): Promise<MemberAnswer> {
   const { apiUrl } = target.member.data
   if (apiUrl === null) return { kind: 'not sent', reason: `member ${target.name} has no REST address` }
-  const isForAny = call.method === 'GET' || OF_CLUSTER.includes(call.endpoint)
+  const suitsAnyMember = call.method === 'GET' || CLUSTER_WIDE_ENDPOINTS.includes(call.endpoint)
   const answer = await withProgress(session, `Waiting for member ${target.name}`, call.limitMs, () =>
-    session.members.call(apiUrl, isForAny ? call : { ...call, only: addressee(target) }),
+    session.members.call(apiUrl, suitsAnyMember ? call : { ...call, only: addressee(target) }),
   )
   if (answer.kind !== 'answered') return { ...answer, reason: withHint(answer.reason, 'ctl') }
   const wrong = call.method === 'GET' ? wrongAnswerer(target.name, parseJson(answer.body)) : null
@@ -31,7 +31,7 @@ export async function callMember(session: Session, target: Called, call: MemberC
  * Names the member for which a request is meant. Its REST address may lead to the wrong member (`isInDoubt`) if another member has the same
  * address, or if it is a loopback address in a cluster of several hosts.
  */
-function addressee({ name, member, group }: Called): Addressee {
+function addressee({ name, member, group }: CallTarget): Addressee {
   const isLoopback = (url: string | null): boolean => /^(127\.|localhost$|\[?::1\]?$)/.test(hostOf(url ?? '') ?? '')
   const own = member.data.apiUrl
   const others = group?.view.members.flatMap((one) => (one.name === name ? [] : (one.data.apiUrl ?? []))) ?? []

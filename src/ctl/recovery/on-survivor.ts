@@ -67,6 +67,7 @@ async function foundRaftGroup(session: Session, cluster: string, facts: Recovery
   const { selfAddress, dataDir } = ownRaft(session)
   const group = randomBytes(8).toString('hex')
   const refounding = newGroup(facts, { group, prefix: clusterPrefix(session, cluster), wallMs: clock.wallMs() })
+  // `instead` names the group to be replaced. The member refuses if it no longer belongs to that group.
   const request = { do: 'refound', instead: facts.own.survey.group, refounding } as const
   const answer = await withBudget(clock, QUICK_MS, signal, (budget) => raft.ask(selfAddress, request, budget))
   if (typeof answer === 'string' && !(await awaitVerdict(session, cluster)).isFounded)

@@ -11,7 +11,7 @@ import { CtlError } from '../errors.ts'
 import type { Session } from '../session.ts'
 import { askPeer } from './look.ts'
 
-const ASK_MS = 10_000
+const ANSWER_LIMIT_MS = 10_000
 
 /**
  * Returns why a host that `matriarchctl recover` left out must not rejoin with its data, or `null`. Suppose that `recover` ran on timeline N, so
@@ -37,7 +37,9 @@ export async function checkTakeBack(session: Session, address: string): Promise<
   const { raft, clock, signal } = session
   const { leader, self } = await raftStatus(session)
   const asked = leader ?? self
-  const answer = await withBudget(clock, ASK_MS, signal, (budget) => raft.ask(asked, { do: 'successor' }, budget))
+  const answer = await withBudget(clock, ANSWER_LIMIT_MS, signal, (budget) =>
+    raft.ask(asked, { do: 'successor' }, budget),
+  )
   if (typeof answer === 'string') throw new CtlError(`Nothing was changed: ${asked} does not answer (${answer})`)
   // The successor describes the Raft group that `recover` founded: its first members, and the groups that it replaces.
   const successor = parseSuccessor(answer['successor'])
@@ -69,6 +71,7 @@ export async function checkAccessRules(session: Session, address: string): Promi
   const snapshot = await readSnapshot(session, session.config.scope ?? '', null).catch(() => null)
   const rules = rulesIn(snapshot?.groups[0].view.config?.document ?? {})
   const listed = hostsIn(rules)
+  // A replication rule for anything but a listed host, such as a subnet, may admit this host too.
   const admitsOthers = rules
     .map(fields)
     .some(

@@ -1,8 +1,10 @@
 /**
- * Decides whether `matriarchctl recover` may found a new Raft group on this host and make it the primary, and what may be lost by that. It must not
- * if the cluster still runs elsewhere, or if a host that answers has more WAL. The module is pure.
- * A survey is a host's report of its Raft state. Its `successor` is the group that an earlier `recover` has founded. A host is dismissed if that
- * recovery replaced its group and left it out.
+ * Decides whether `matriarchctl recover` may found a new Raft group on this host after the loss of the majority, and
+ * make this host the primary. It must not if the cluster still runs elsewhere, or if a host that answers has more WAL.
+ * The module is pure, and also words what may be lost.
+ *
+ * A `Survey` is a host's report of its Raft state. Its `successor` is the group that an earlier `recover` has founded,
+ * with the groups that it `replaces`. A host is dismissed if that recovery replaced its group and left it out.
  */
 
 import { type ClusterView, isSystemIdentifier, lockOwner } from '../../cluster/keys/view.ts'
@@ -50,40 +52,48 @@ const STOP_IT = 'stop that agent and its PostgreSQL, and run this again'
 
 export function judgeRecovery(facts: RecoveryFacts): RecoveryVerdict {
   if (isFounded(facts)) return { kind: 'founded' }
-  const because = whyClusterLives(facts) ?? whyOtherGroupMayLive(facts) ?? whyThisHostCannotLead(facts)
+  const because = whyClusterStillRuns(facts) ?? whyOtherGroupMayLive(facts) ?? whyThisHostCannotLead(facts)
   if (because !== null) return { kind: 'refuse', because }
   // The command waits until the Raft group has had no leader for `ttl`. Until then an unreachable primary may rely on its lease, and hosts that
   // boot together may still find each other.
   const { leaderlessMs } = facts.own.survey
   const ms = facts.settings.ttlMs - leaderlessMs
   if (ms > 0) return { kind: 'wait', ms, because: "the old primary's lease may still run" }
-  const better = otherPrimary(facts) ?? betterCopy(facts)
-  return better === null ? { kind: 'recover' } : { kind: 'refuse', because: better }
+  const refusal = whyServerRunsElsewhere(facts) ?? whyPeerMayHaveMoreWal(facts)
+  return refusal === null ? { kind: 'recover' } : { kind: 'refuse', because: refusal }
 }
 
 const nameOf = ({ survey, host }: Peer): string => host?.name ?? addressOf(survey.id)
 const hasData = (peer: Peer): peer is Peer & { readonly host: HostReport } => Boolean(peer.host?.systemIdentifier)
 
+/**
+ * Whether this host already belongs to a group that `recover` has founded, and is its only voter or still waits for its
+ * promotion there.
+ */
 function isFounded({ own: { survey, host }, view }: RecoveryFacts): boolean {
   if (survey.successor === null || survey.successor.group !== survey.group) return false
   const isAlone = survey.voters.length === 1 && survey.voters[0] === survey.id
   return isAlone || (survey.hasLeader && lockOwner(view) === null && view.failover?.candidate === host.name)
 }
 
-function whyClusterLives({ own, peers }: RecoveryFacts): string | null {
+function whyClusterStillRuns({ own, peers }: RecoveryFacts): string | null {
   const { group, voters } = own.survey
-  const recoveredPeer = peers.find(({ survey }) => survey.successor?.group === survey.group && replaces(survey, group))
+  const recoveredPeer = peers.find(
+    ({ survey }) => survey.successor?.group === survey.group && hasReplacedGroup(survey, group),
+  )
   if (recoveredPeer)
     return `the cluster was already recovered, and ${nameOf(recoveredPeer)} belongs to it. To take this host back, run there: matriarchctl raft add ${addressOf(own.survey.id)}`
   const voting = [own, ...peers].filter(({ survey }) => voters.includes(survey.id) && !isDismissed(survey))
   if (voting.length >= majority(voters.length))
     return `${voting.length} of ${voters.length} Raft voters answer (${namesText(voting.map(nameOf))}), which is a majority. See matriarchctl status; without a primary, matriarchctl failover promotes a member`
   // Rebuilt hosts may have founded a Raft group of their own. Such a group does not count as a cluster unless it has data.
-  const counts = ({ survey }: Peer): boolean =>
+  const isRelevantGroup = ({ survey }: Peer): boolean =>
     survey.group === group || peers.some((peer) => peer.survey.group === survey.group && hasData(peer))
   // A member that hears a Raft leader shows that a majority runs, which can elect a primary by itself.
-  const led = [own, ...peers].find((peer) => peer.survey.hasLeader && counts(peer))
-  return led ? `${nameOf(led)} hears a Raft leader, so a majority runs. See matriarchctl status on that host` : null
+  const peerWithLeader = [own, ...peers].find((peer) => peer.survey.hasLeader && isRelevantGroup(peer))
+  return peerWithLeader
+    ? `${nameOf(peerWithLeader)} hears a Raft leader, so a majority runs. See matriarchctl status on that host`
+    : null
 }
 
 /**
@@ -96,7 +106,8 @@ function whyOtherGroupMayLive({ own, peers }: RecoveryFacts): string | null {
   for (const peer of peers) {
     const { survey } = peer
     // If this host has no Raft log, it assumes that a Raft group without a leader is its own former group.
-    const isOwn = group === null ? !survey.hasLeader : survey.group === group || replaces(own.survey, survey.group)
+    const isOwn =
+      group === null ? !survey.hasLeader : survey.group === group || hasReplacedGroup(own.survey, survey.group)
     const unseen = [...survey.voters, ...survey.learners].filter((id) => !answering.includes(id))
     if (!isOwn && unseen.length > 0)
       return `${nameOf(peer)} belongs to another Raft group, which may run a cluster on ${namesText(unseen.map(addressOf))}. See matriarchctl status there. If it has no data, stop the agent of ${nameOf(peer)}, and run this again`
@@ -104,7 +115,7 @@ function whyOtherGroupMayLive({ own, peers }: RecoveryFacts): string | null {
   return null
 }
 
-function replaces({ successor }: Survey, group: string | null): boolean {
+function hasReplacedGroup({ successor }: Survey, group: string | null): boolean {
   return group !== null && successor !== null && successor.replaces.includes(group)
 }
 
@@ -116,7 +127,7 @@ export function followers({ own, peers }: Pick<RecoveryFacts, 'own' | 'peers'>):
   const { group, successor } = own.survey
   return peers.filter(
     ({ survey }) =>
-      survey.group === group || !replaces(own.survey, survey.group) || successor?.members.includes(survey.id),
+      survey.group === group || !hasReplacedGroup(own.survey, survey.group) || successor?.members.includes(survey.id),
   )
 }
 
@@ -132,7 +143,7 @@ function whyThisHostCannotLead({ own: { host }, view }: RecoveryFacts): string |
 }
 
 /** Refuses beside a primary, and beside any PostgreSQL that answers without its agent, because that host is not lost. */
-function otherPrimary({ peers, strays }: RecoveryFacts): string | null {
+function whyServerRunsElsewhere({ peers, strays }: RecoveryFacts): string | null {
   const primary = peers.find(({ host }) => host?.isPrimary)
   if (primary) return `${nameOf(primary)} runs as a primary. Run this on that host`
   const stray = strays.find(({ role }) => role === 'primary') ?? strays[0]
@@ -146,7 +157,7 @@ function otherPrimary({ peers, strays }: RecoveryFacts): string | null {
  * The member with the most WAL must lead. So this also refuses if a member cannot be compared, because its WAL is unreadable or it has another
  * database.
  */
-function betterCopy(facts: RecoveryFacts): string | null {
+function whyPeerMayHaveMoreWal(facts: RecoveryFacts): string | null {
   const own = facts.own.host
   const copies = followers(facts)
     .filter(hasData)

@@ -26,10 +26,11 @@ const POLL_MS = 2000
  * A replica that has just restarted needs some cycles to be a synchronous standby, and to have its logical slots. So a refused switchover is
  * repeated for this long before the command stops.
  */
-const CANDIDATE_MS = 120_000
+const SWITCHOVER_RETRY_MS = 120_000
 
 type Action = Extract<RollingStep, { readonly member: LiveMember }>
 
+/** How a restart or switchover ended. `delayed`: it is not possible yet, and is tried again for up to `limitMs`. */
 type Outcome =
   | { readonly kind: 'done'; readonly name: string }
   | { readonly kind: 'failed'; readonly name: string; readonly reason: string }
@@ -52,7 +53,8 @@ export async function rollingUpdate(
   const question = `Are you sure you want to restart ${order.names.join(', ') || 'the members with a pending restart'}, with a switchover for the leader?`
   if (!order.force && !(await confirm(terminal, question))) throw new CtlError('Aborted restart')
   let restarted = 0
-  for (const { number } of groups) restarted += await updateGroup(session, cluster, number, order, restart)
+  for (const { number: groupNumber } of groups)
+    restarted += await updateGroup(session, cluster, groupNumber, order, restart)
   if (restarted > 0) {
     const after = await readSnapshot(session, cluster, extent === 'formation' ? null : groups[0].number)
     terminal.write(`${await memberTable(after)}Success: rolling restart finished\n`)
@@ -66,7 +68,7 @@ export async function rollingUpdate(
 async function updateGroup(
   session: Session,
   cluster: string,
-  number: number | null,
+  groupNumber: number | null,
   order: RollingOrder,
   restart: Restart,
 ): Promise<number> {
@@ -79,14 +81,14 @@ async function updateGroup(
    */
   const delayedSince = new Map<number, Instant>()
   let announced = ''
-  const take = (step: Action, total: number): Promise<Outcome> => {
+  const runStep = (step: Action, total: number): Promise<Outcome> => {
     const heading = `[${done.size + 1}/${total}] ${headingOf(step)}\n`
     if (heading !== announced) terminal.write(heading)
     announced = heading
     return step.kind === 'restart' ? restartReplica(session, step, restart) : switchOver(session, step)
   }
   for (;;) {
-    const { group, members } = await readLiveMembers(session, cluster, number)
+    const { group, members } = await readLiveMembers(session, cluster, groupNumber)
     const due = members.filter((one) => !done.has(one.name) && isOrdered(one, order))
     const step = nextRollingStep(group, members, due)
     if (step.kind !== 'wait') display.clear()
@@ -97,10 +99,10 @@ async function updateGroup(
       )
       return done.size
     }
-    if (step.kind === 'refuse') throw stopped(step.reason, due)
-    const outcome = step.kind === 'wait' ? delayed(step.reason) : await take(step, done.size + due.length)
+    if (step.kind === 'refuse') throw stoppedError(step.reason, due)
+    const outcome = step.kind === 'wait' ? delayed(step.reason) : await runStep(step, done.size + due.length)
     if (outcome.kind === 'failed')
-      throw stopped(
+      throw stoppedError(
         outcome.reason,
         due.filter(({ name }) => name !== outcome.name),
       )
@@ -115,7 +117,7 @@ async function updateGroup(
     const [waited, limit] = [Math.round(elapsedMs(since, clock.now()) / 1000), limitMs / 1000]
     if (waited >= limit) {
       display.clear()
-      throw stopped(`after ${limit} s ${reason}`, due)
+      throw stoppedError(`after ${limit} s ${reason}`, due)
     }
     display.show([`Waiting (${waited} s of at most ${limit} s): ${reason}`])
     await clock.sleep(POLL_MS, signal)
@@ -123,16 +125,16 @@ async function updateGroup(
   }
 }
 
-function stopped(reason: string, left: readonly LiveMember[]): CtlError {
+function stoppedError(reason: string, left: readonly LiveMember[]): CtlError {
   return new CtlError(`Stopped because ${reason}${left.length > 0 ? `. Not restarted: ${nameList(left)}` : ''}`)
 }
 
 async function readLiveMembers(
   session: Session,
   cluster: string,
-  number: number | null,
+  groupNumber: number | null,
 ): Promise<{ readonly group: Group; readonly members: readonly LiveMember[] }> {
-  const snapshot = await readSnapshot(session, cluster, number)
+  const snapshot = await readSnapshot(session, cluster, groupNumber)
   const members: LiveMember[] = []
   for (const target of allTargets(snapshot)) members.push({ ...target, status: await statusOf(session, target) })
   return { group: snapshot.groups[0], members }
@@ -171,7 +173,7 @@ async function switchOver(session: Session, { member, candidate }: Action & { ki
   const call = { method: 'POST', endpoint: 'switchover', body, limitMs: COME_BACK_MS } as const
   const answer = await callMember(session, member, call)
   const text = answer.kind === 'answered' ? answerText(answer.body) : answer.reason
-  if (isAnswer(answer, 412)) return delayed(`the switchover is refused: ${text}`, CANDIDATE_MS)
+  if (isAnswer(answer, 412)) return delayed(`the switchover is refused: ${text}`, SWITCHOVER_RETRY_MS)
   if (!isAnswer(answer, 200)) return { kind: 'failed', name, reason: `the switchover has not succeeded: ${text}` }
   session.terminal.write(`${text}\n`)
   return { kind: 'done', name }

@@ -1,6 +1,8 @@
 /**
- * Runs `swap-clusters`, the planned exchange of roles between a primary cluster and its standby cluster. It reads both, takes the step that
- * `nextStep` names, and repeats. If a wait times out before the promotion, it rolls the swap back.
+ * Runs `swap-clusters`, the planned exchange of roles between a primary cluster and its standby cluster. `wanted` is
+ * the cluster that is to become the primary. The command reads both, takes the step that `nextStep` names, and repeats.
+ * If a wait times out before the promotion, it rolls the swap back: such a wait has the swap's ID in `abortsId`, which
+ * is handed to `nextStep` through the `Run`, this command's own state.
  */
 
 import { backupReminder } from '../../cluster/site-backups.ts'
@@ -30,7 +32,7 @@ const LONGEST_PAUSE_MS = 1000
 const ANSWER_MS = 10_000
 /** The reason for a wait is printed after this time, and again every `ANSWER_MS`. */
 const QUIET_MS = 2000
-const RESUME = 'Run the command again to resume, or with --rollback'
+const RESUME_ADVICE = 'Run the command again to resume, or with --rollback'
 
 /** Takes steps until `wanted` is the primary cluster. All state is in the two DCSs, so the command may be killed at any point. */
 export function swapClusters(sites: Sites, options: SwapOptions): Promise<void> {
@@ -41,7 +43,7 @@ class Swapper {
   readonly #sites: Sites
   readonly #options: SwapOptions
   readonly #session: Session
-  #run: Run
+  #runState: Run
   #isConfirmed: boolean
   #isUnderWay = false
   #gaveUpBecause = 'another run, or a change by hand, ended it'
@@ -54,24 +56,24 @@ class Swapper {
     this.#session = sites.wanted.session
     this.#isConfirmed = options.force
     const { clock, random } = this.#session
-    this.#run = newRun(`${clock.wallMs()}-${Math.floor(random.next() * 2 ** 48).toString(16)}`, options.address)
+    this.#runState = newRun(`${clock.wallMs()}-${Math.floor(random.next() * 2 ** 48).toString(16)}`, options.address)
   }
 
   async run(): Promise<void> {
     for (;;) {
-      const sides = await this.#look()
+      const sides = await this.#readClusters()
       if (!sides) continue
-      const { versions } = this.#run
+      const { versions } = this.#runState
       if (versions === null && sides.wanted.settings.standbyCluster && !this.#isUnderWay)
         for (const text of cautions(sides.other, sides.wanted)) this.#session.log.warning(text)
-      this.#run = afterLook(this.#run, sides)
-      if (this.#run.versions !== versions) this.#waits.clear()
-      if (await this.#take(nextStep(sides, this.#run), sides)) return
+      this.#runState = afterLook(this.#runState, sides)
+      if (this.#runState.versions !== versions) this.#waits.clear()
+      if (await this.#runStep(nextStep(sides, this.#runState), sides)) return
     }
   }
 
   /** Reads both clusters. During a swap, a failed read waits for the DCS to come back and returns `null` for another try. */
-  async #look(): Promise<Sides | null> {
+  async #readClusters(): Promise<Sides | null> {
     try {
       const sides = await look(this.#sites)
       this.#isUnderWay = [sides.wanted, sides.other].some(({ settings }) => settings.clusterSwap)
@@ -84,11 +86,11 @@ class Swapper {
   }
 
   /** @returns whether the command is over */
-  async #take(step: Step, sides: Sides): Promise<boolean> {
+  async #runStep(step: Step, sides: Sides): Promise<boolean> {
     const { wanted, other } = sides
     switch (step.kind) {
       case 'done': {
-        this.#say(`${wanted.name} is the primary cluster, ${other.name} its standby cluster`)
+        this.#printLine(`${wanted.name} is the primary cluster, ${other.name} its standby cluster`)
         const reminder = backupReminder(wanted.name, wanted.document)
         if (reminder !== null) this.#session.log.warning(reminder)
         return true
@@ -101,7 +103,7 @@ class Swapper {
         await this.#wait(step)
         return false
       case 'write':
-        if (this.#options.check) this.#say(`Nothing blocks the next step: ${step.text}`)
+        if (this.#options.check) this.#printLine(`Nothing blocks the next step: ${step.text}`)
         else await (this.#isConfirmed ? this.#write(step, sides) : this.#confirm(sides))
         return this.#options.check
     }
@@ -126,7 +128,7 @@ class Swapper {
       store.writeConfig(document, version, budget),
     )
     this.#isUnderWay ||= written.kind !== 'refused'
-    if (written.kind === 'done') return this.#say(text)
+    if (written.kind === 'done') return this.#printLine(text)
     await this.#wait({
       kind: 'wait',
       reason: `"${text}" was not written to ${session.stores.description}: ${written.reason}`,
@@ -142,7 +144,7 @@ class Swapper {
     const limitMs = { lag: this.#options.lagMs, answer: ANSWER_MS, step: this.#options.stepMs }[limit]
     if (waitedMs >= limitMs) return this.#giveUp(`${reason} (waited ${limitMs / 1000} s)`, abortsId)
     const isShown = waitedMs >= waiting.showAtMs
-    if (isShown) this.#say(`Waiting, at most ${limitMs / 1000} s: ${reason}`)
+    if (isShown) this.#printLine(`Waiting, at most ${limitMs / 1000} s: ${reason}`)
     this.#waits.set(limit, isShown ? { ...waiting, showAtMs: waitedMs + ANSWER_MS } : waiting)
     await clock.sleep(Math.min(Math.max(FIRST_PAUSE_MS, waitedMs / 10), LONGEST_PAUSE_MS), signal)
     signal.throwIfAborted()
@@ -152,16 +154,16 @@ class Swapper {
     if (abortsId === null || this.#options.check)
       throw new CtlError(
         this.#isUnderWay
-          ? `The swap is unfinished: ${reason}. ${RESUME}`
+          ? `The swap is unfinished: ${reason}. ${RESUME_ADVICE}`
           : `The clusters cannot be swapped:\n- ${reason}`,
       )
-    this.#say(`Giving up: ${reason}`)
+    this.#printLine(`Giving up: ${reason}`)
     this.#gaveUpBecause = reason
-    this.#run = { ...this.#run, abortsId }
+    this.#runState = { ...this.#runState, abortsId }
     this.#waits.clear()
   }
 
-  #say(text: string): void {
+  #printLine(text: string): void {
     const { terminal, clock } = this.#session
     terminal.write(`${printMoment(clock.wallMs())} ${text}\n`)
   }

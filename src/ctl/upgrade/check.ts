@@ -99,10 +99,10 @@ export function checkText(cluster: string, { source, target, findings }: Checked
     stops.length === 0
       ? 'No issue blocks the upgrade.'
       : `${stops.length} ${stops.length === 1 ? 'issue blocks' : 'issues block'} the upgrade.`
-  return `${head}${part('Blocking issues', stops).replaceAll('CLUSTER_NAME', cluster)}${part('Warnings', warnings)}\n${verdict}\n`
+  return `${head}${findingsSection('Blocking issues', stops).replaceAll('CLUSTER_NAME', cluster)}${findingsSection('Warnings', warnings)}\n${verdict}\n`
 }
 
-function part(title: string, findings: readonly Finding[]): string {
+function findingsSection(title: string, findings: readonly Finding[]): string {
   if (findings.length === 0) return ''
   const lines = findings.flatMap(({ database, text, todo }) => [
     `  - ${database === null ? '' : `${database}: `}${text}`,

@@ -1,6 +1,7 @@
 /**
- * Ends a major upgrade by logical replication, on the new cluster (`finish`) or on the old one (`abort`). The cluster that stays loses the
- * subscriptions, slots and settings of the upgrade.
+ * Ends a major upgrade by logical replication, on the new cluster (`finish`) or on the old one (`abort`). The cluster
+ * that stays loses the subscriptions, slots and settings of the upgrade. `scope` names the old cluster, whose dynamic
+ * configuration has the upgrade record, and the record's `peer` names the new one.
  */
 
 import type { DynamicConfig } from '../../cluster/keys/view.ts'
@@ -24,15 +25,15 @@ import { warnOfSetup } from './warnings.ts'
  * a known difference. The old cluster keeps its data, and goes on refusing clients.
  */
 export async function finish(session: Session, scope: string, acceptsDifferences: boolean): Promise<void> {
-  const record = await markFinished(session, scope, 'new', async (known) => {
-    const last = await withSide(session, known.peer, ({ server }) => lastVerification([server]))
+  const record = await markFinished(session, scope, 'new', async (current) => {
+    const last = await withSide(session, current.peer, ({ server }) => lastVerification([server]))
     session.terminal.write(`${lastVerificationText(scope, last)}\n`)
-    const writes = await abandonedWrites(session, scope, known)
+    const writes = await abandonedWrites(session, scope, current)
     const reasons = [...writes, ...(hasDifference(last) ? [KNOWN_DIFFERENCE] : [])]
     if (reasons.length > 0 && !acceptsDifferences)
       throw new CtlError(`The upgrade was not finished: ${reasons.join('; ')}`)
     for (const text of writes) session.log.warning(text)
-    await warnOfSetup(session, scope, known)
+    await warnOfSetup(session, scope, current)
   })
   await makeOrdinaryCluster(session, record.peer, record, record.routedAs ?? scope)
   const databases = Object.keys(record.slots)
@@ -48,9 +49,10 @@ export async function finish(session: Session, scope: string, acceptsDifferences
 
 /** Ends the upgrade on the old version, as if there had been none. Writes that only the new cluster has cause a warning, not a refusal. */
 export async function abort(session: Session, scope: string): Promise<void> {
-  const record = await markFinished(session, scope, 'old', async (known) => {
-    const { view } = (await readSnapshot(session, known.peer, null)).groups[0]
-    if (view.initialize) for (const text of await abandonedWrites(session, known.peer, known)) session.log.warning(text)
+  const record = await markFinished(session, scope, 'old', async (current) => {
+    const { view } = (await readSnapshot(session, current.peer, null)).groups[0]
+    if (view.initialize)
+      for (const text of await abandonedWrites(session, current.peer, current)) session.log.warning(text)
   })
   await makeOrdinaryCluster(session, scope, record, record.routedAs ?? scope)
   session.terminal.write(
@@ -93,7 +95,7 @@ async function markFinished(
   if (record.isFinished) return record
   await review(record)
   const last = { ...record, step: record.step + 1, isFinished: true }
-  await writeSection(session, scope, config, last, printUpgradeRecord(last))
+  await writeUpgradeSection(session, scope, config, last, printUpgradeRecord(last))
   return last
 }
 
@@ -109,7 +111,7 @@ function makeOrdinaryCluster(session: Session, scope: string, record: UpgradeRec
     await removeTraces(server)
     const { config } = (await readSnapshot(session, scope, null)).groups[0].view
     if (!config) throw new CtlError(`${scope} has no dynamic configuration`)
-    await writeSection(session, scope, config, record, { of: routedAs, finished: record.step })
+    await writeUpgradeSection(session, scope, config, record, { of: routedAs, finished: record.step })
   })
 }
 
@@ -123,7 +125,7 @@ async function withSide<T>(session: Session, scope: string, work: (side: Cluster
 }
 
 /** Replaces the section `upgrade` of the dynamic configuration. The same write removes the slots and settings that the upgrade added. */
-async function writeSection(
+async function writeUpgradeSection(
   session: Session,
   scope: string,
   config: DynamicConfig,

@@ -35,11 +35,14 @@ import { ProgressBar } from './progress-bar.ts'
 import { type ClusterSide, recordOf, withSides } from './sides.ts'
 import { agentRoles, differenceLines, pathFunctionText } from './status.ts'
 
-/** The cluster that has the clients, and the cluster that replicates from it. */
+/**
+ * The two clusters of the upgrade: first the `source`, which serves the clients, then the `follower`, which subscribes
+ * to it.
+ */
 type Sides = readonly [ClusterSide, ClusterSide]
 
 /** What there is to check in one database. */
-interface Work {
+interface DatabaseChecks {
   readonly database: string
   readonly slot: string | null
   readonly tables: readonly Table[]
@@ -92,13 +95,14 @@ async function verifyData(
   const { terminal, clock } = session
   const [source, follower] = sides
   const servers = [source.server, follower.server]
-  // Each primary's WAL position and timeline before the comparison. Equal rows vouch only for what happened up to there.
+  // Each primary's WAL position and timeline before the comparison. Equal rows prove nothing about later writes or
+  // failovers.
   const starts = await Promise.all(servers.map(startOf))
   if (await isFollowerAhead(source.server, follower.server))
     throw new CtlError(
       `${follower.scope} has received WAL that ${source.scope} lost in a failover, and skips new commits. End the upgrade where the clients are`,
     )
-  const plan = await planOf(record, sides)
+  const plan = await listChecks(record, sides)
   const items = plan.flatMap(({ tables, indexes }) => [...tables, ...indexes.flatMap(([, list]) => list)])
   const bar = new ProgressBar(
     session,
@@ -108,7 +112,7 @@ async function verifyData(
   for (const work of plan) {
     // A session in a template database would keep CREATE DATABASE from using it, so all sessions are closed.
     for (const server of servers) server.close()
-    for await (const [name, verdict] of verdictsOf(session, sides, work, { limitMs, bar })) {
+    for await (const [name, verdict] of checkDatabase(session, sides, work, { limitMs, bar })) {
       result = withVerdict(result, `${work.database}: ${name}`, verdict)
       if ('reason' in verdict) {
         terminal.write(
@@ -126,24 +130,27 @@ async function verifyData(
   return result
 }
 
-async function planOf({ slots }: UpgradeRecord, sides: Sides): Promise<readonly Work[]> {
+async function listChecks({ slots }: UpgradeRecord, sides: Sides): Promise<readonly DatabaseChecks[]> {
   const [source, follower] = sides
-  const followed = new Map(Object.entries(slots))
-  const plan: Work[] = []
-  for (const database of new Set([...followed.keys(), ...(await sharedTemplates(source.server, follower.server))]))
+  const slotByDatabase = new Map(Object.entries(slots))
+  const plan: DatabaseChecks[] = []
+  for (const database of new Set([
+    ...slotByDatabase.keys(),
+    ...(await sharedTemplates(source.server, follower.server)),
+  ]))
     plan.push({
       database,
-      slot: followed.get(database) ?? null,
+      slot: slotByDatabase.get(database) ?? null,
       tables: await tablesOf(source.server, database),
       indexes: await Promise.all(sides.map(async (side) => [side, await indexesOf(side.server, database)] as const)),
     })
   return plan
 }
 
-async function* verdictsOf(
+async function* checkDatabase(
   session: Session,
   [source, follower]: Sides,
-  { database, slot, tables, indexes }: Work,
+  { database, slot, tables, indexes }: DatabaseChecks,
   { limitMs, bar }: { readonly limitMs: number; readonly bar: ProgressBar },
 ): AsyncGenerator<readonly [string, Verdict]> {
   const { clock, signal } = session

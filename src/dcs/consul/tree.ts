@@ -16,7 +16,7 @@ import { pathOf, readListing, readVerdict, transaction } from './keys.ts'
 import type { Parts } from './parts.ts'
 
 /** The most attempts for one write. It is repeated if the cached keys were outdated, the session had ended, or another session held the key. */
-const ROUNDS = 4
+const MAX_ATTEMPTS = 4
 
 /**
  * The tree of keys on Consul (spec dcs.md 3.4). A member reads from its `mirror`, a cache that a watch keeps current, while a client such as
@@ -65,6 +65,7 @@ export class ConsulTree implements Tree {
       return { kind: 'done', value: new Map([...read.value].filter(([key]) => isKnownKey(key))) }
     }
     const { mirror, source } = member
+    // While the watch covers only the urgent keys (`mustBeAsked`), it misses new WAL positions, so the keys are listed.
     const isCurrent =
       (await mirror.whenCurrent(budget, timing.now.ttlMs)) && (!source.mustBeAsked || (await mirror.refresh(budget)))
     if (!isCurrent) return { kind: 'unknown', reason: mirror.trouble }
@@ -96,6 +97,9 @@ export class ConsulTree implements Tree {
     }
   }
 
+  /**
+   * Keeps a key of this member alive through its session, and checks that the key still has this text and that session.
+   */
   async keep(held: Held, budget: Budget): Promise<KeepOutcome> {
     const { member } = this.#parts
     if (!member) return { kind: 'not-held' }
@@ -114,7 +118,7 @@ export class ConsulTree implements Tree {
     try {
       const request = { method: 'DELETE', path: pathOf(prefix), query: { recurse: '1' } } as const
       const answer = await gateway.call(request, budget, 'persist')
-      if (answer.kind === 'unreachable' || answer.status !== 200) return refusal(answer)
+      if (answer.kind === 'unreachable' || answer.status !== 200) return outcomeOfBadAnswer(answer)
       await mirror?.refresh(budget)
       return { kind: 'applied', version: null, lease: null }
     } finally {
@@ -122,6 +126,9 @@ export class ConsulTree implements Tree {
     }
   }
 
+  /**
+   * The caller has found the cached keys to be wrong, so the mirror must not be trusted until it has listed them again.
+   */
   contradict(why: string): void {
     this.#parts.member?.mirror.contradict(why)
   }
@@ -151,47 +158,47 @@ export class ConsulTree implements Tree {
     const { gateway, prefix, member } = this.#parts
     const { key, to } = write
     const cached = this.copy
-    let known = cached
-    // `frees`: the key is bound to another session, so the transaction deletes it first. `doubtful`: an attempt whose answer was lost may have been
-    // applied.
-    let frees = false
-    let doubtful = false
+    let knownKeys = cached
+    // `deletesFirst`: the key is bound to another session, so the transaction deletes it first. `mayHaveApplied`: an
+    // attempt's answer was lost.
+    let deletesFirst = false
+    let mayHaveApplied = false
     for (let round = 1; ; round += 1) {
       const needsSession = to?.onSession === true && member !== null
       const session = needsSession ? await member.session.ensure(budget) : null
       if (session && session.kind !== 'held') return session
       const [id, lease] = session ? [session.id, session.lease] : [null, null]
       const texts = conditions.filter((condition) => condition.kind === 'text')
-      if (texts.length > 0 && !texts.every((condition) => known && holds(condition, known))) {
+      if (texts.length > 0 && !texts.every((condition) => knownKeys && holds(condition, knownKeys))) {
         // Consul cannot compare values. So the value is read and compared here, and the write is conditional on the version that was read.
         const read = await this.readAll(budget)
         if (read.kind !== 'done') return { kind: 'unknown', reason: read.reason }
-        known = read.value
+        knownKeys = read.value
         if (!texts.every((condition) => holds(condition, read.value))) {
           return { kind: 'not-applied', present: read.value.get(key) ?? null, lease }
         }
       }
-      const owner = known?.get(key)?.session ?? null
+      const owner = knownKeys?.get(key)?.session ?? null
       // A bootstrap writes an empty `initialize` that is bound to its session. The system identifier replaces that value, and must not vanish
       // with the session.
-      frees ||= to !== null && ((owner !== null && owner !== id) || (id === null && key === KEYS.initialize))
+      deletesFirst ||= to !== null && ((owner !== null && owner !== id) || (id === null && key === KEYS.initialize))
       const checks = conditions.map((condition) => {
         if (condition.kind !== 'text') return condition
-        const seen = known?.get(condition.key)?.version
+        const seen = knownKeys?.get(condition.key)?.version
         return seen === undefined
           ? ({ kind: 'absent', key: condition.key } as const)
           : ({ kind: 'version', key: condition.key, version: seen } as const)
       })
-      const body = transaction(prefix, write, checks, { session: id, frees })
+      const body = transaction(prefix, write, checks, { session: id, frees: deletesFirst })
       const answer = await gateway.call({ method: 'PUT', path: '/v1/txn', body }, budget, write.effort)
-      doubtful ||= answer.doubtful
+      mayHaveApplied ||= answer.doubtful
       if (answer.kind === 'unreachable') return { kind: 'unknown', reason: answer.reason }
       const verdict = readVerdict(answer, checks.length)
       if (verdict.kind === 'applied') return this.#applied(write, id, lease, verdict.revision)
-      const isLast = round === ROUNDS
+      const isLast = round === MAX_ATTEMPTS
       // `held` means that another session has the key, and `held-back` that the key's lock delay has not ended.
-      if (verdict.kind === 'held' && !frees && !isLast) {
-        frees = true
+      if (verdict.kind === 'held' && !deletesFirst && !isLast) {
+        deletesFirst = true
         continue
       }
       if (verdict.kind === 'held-back' && write.effort === 'persist' && (await this.#waitOutLockDelay(write, budget))) {
@@ -200,17 +207,18 @@ export class ConsulTree implements Tree {
       }
       if (verdict.kind === 'held-back') return { kind: 'forbidden', reason: verdict.reason }
       if (verdict.kind === 'other') {
-        if (id === null || !isInvalidSession(verdict.reason) || isLast) return refusal(answer, verdict.reason, doubtful)
+        if (id === null || !isInvalidSession(verdict.reason) || isLast)
+          return outcomeOfBadAnswer(answer, verdict.reason, mayHaveApplied)
         member?.session.forget(id)
         continue
       }
       // A condition on a value was sent as a version from the cached keys. That version may have been outdated, even if the watch has updated
       // the cache by now, so the keys are read from Consul for the next attempt.
-      if (texts.length > 0 && known !== null && (known === cached || known === this.copy) && !isLast) {
-        known = null
+      if (texts.length > 0 && knownKeys !== null && (knownKeys === cached || knownKeys === this.copy) && !isLast) {
+        knownKeys = null
         continue
       }
-      return this.#notApplied(write, { id, lease, doubtful }, budget)
+      return this.#notApplied(write, { id, lease, doubtful: mayHaveApplied }, budget)
     }
   }
 
@@ -231,14 +239,18 @@ export class ConsulTree implements Tree {
   /** If the key already has the new value after an attempt whose answer was lost, the write counts as applied. */
   async #notApplied(
     write: Write,
-    { id, lease, doubtful }: { readonly id: string | null; readonly lease: Lease | null; readonly doubtful: boolean },
+    {
+      id,
+      lease,
+      doubtful: mayHaveApplied,
+    }: { readonly id: string | null; readonly lease: Lease | null; readonly doubtful: boolean },
     budget: Budget,
   ): Promise<WriteOutcome> {
     const { key, to } = write
     const read = await this.readAll(budget)
     if (read.kind !== 'done') return { kind: 'unknown', reason: read.reason }
     const present = read.value.get(key) ?? null
-    if (doubtful && (to ? present?.text === to.text && present.session === id : present === null)) {
+    if (mayHaveApplied && (to ? present?.text === to.text && present.session === id : present === null)) {
       return this.#applied(write, id, lease, present?.version ?? null)
     }
     return { kind: 'not-applied', present, lease }
@@ -269,8 +281,8 @@ export class ConsulTree implements Tree {
 }
 
 /** Turns an unexpected answer to a write into an outcome. */
-function refusal(answer: Answer, reason = '', doubtful = answer.doubtful): WriteOutcome {
+function outcomeOfBadAnswer(answer: Answer, reason = '', mayHaveApplied = answer.doubtful): WriteOutcome {
   if (answer.kind === 'unreachable') return { kind: 'unknown', reason: answer.reason }
   const text = reason || `Consul answered ${answer.status} ${answer.body.slice(0, 200).trim()}`
-  return { kind: doubtful || answer.status >= 500 ? 'unknown' : 'forbidden', reason: text }
+  return { kind: mayHaveApplied || answer.status >= 500 ? 'unknown' : 'forbidden', reason: text }
 }

@@ -18,8 +18,8 @@ interface Deps {
 export class Servers {
   readonly #options: EtcdOptions
   readonly #deps: Deps
-  #askedAt: Instant = LONG_AGO
-  #running: Promise<string | null> | null = null
+  #searchedAt: Instant = LONG_AGO
+  #currentSearch: Promise<string | null> | null = null
 
   constructor(options: EtcdOptions, deps: Deps) {
     this.#options = options
@@ -28,27 +28,27 @@ export class Servers {
 
   /** Only one search runs at a time, and later callers share it. @returns why no server was found; `null`: there are some */
   find(budget: Budget): Promise<string | null> {
-    this.#running ??= this.#find(budget).finally(() => {
-      this.#running = null
+    this.#currentSearch ??= this.#find(budget).finally(() => {
+      this.#currentSearch = null
     })
-    return this.#running
+    return this.#currentSearch
   }
 
   /** Searches for servers again after ten times `ttl`, or when none answers. If none answers, their host names are resolved again too. */
   refresh(noneAnswers: boolean): void {
     const { clock, timing, closing, bootstrap } = this.#deps
-    if (!noneAnswers && elapsedMs(this.#askedAt, clock.now()) < timing().ttlMs * 10) return
+    if (!noneAnswers && elapsedMs(this.#searchedAt, clock.now()) < timing().ttlMs * 10) return
     if (noneAnswers) bootstrap.names.expire(namesIn(this.#options.source))
     void withBudget(clock, timing().retryTimeoutMs, closing, (budget) => this.find(budget))
   }
 
   async #find(budget: Budget): Promise<string | null> {
     const { gateway, bootstrap, clock } = this.#deps
-    this.#askedAt = clock.now()
+    this.#searchedAt = clock.now()
     const configured = await bootstrapEndpoints(this.#options.source, bootstrap, budget)
     const candidates = [...new Set([...gateway.access.endpoints, ...configured])]
     if (candidates.length === 0) return 'no server is known'
-    const found = this.#options.useProxies ? configured : await this.#members(candidates, budget)
+    const found = this.#options.useProxies ? configured : await this.#askForMemberUrls(candidates, budget)
     if (found.length > 0) gateway.setEndpoints(found)
     // No server has listed the members. The candidates are used as they are, so that a request can report why it fails.
     else if (gateway.access.endpoints.length === 0) gateway.setEndpoints(candidates)
@@ -56,7 +56,7 @@ export class Servers {
   }
 
   /** All candidates are asked in parallel and the first good answer is used, so a hung server costs no time. */
-  async #members(candidates: readonly string[], budget: Budget): Promise<readonly string[]> {
+  async #askForMemberUrls(candidates: readonly string[], budget: Budget): Promise<readonly string[]> {
     const { http, headers } = this.#deps.gateway.access
     const asked = candidates.map(async (endpoint) => {
       const answer = await http.request({ method: 'GET', url: `${endpoint}/v2/machines`, headers }, budget)

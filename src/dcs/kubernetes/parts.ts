@@ -53,7 +53,7 @@ export function assemble(
   const common = { clock, log, timing: () => timing.now }
   const closing = new AbortController()
   const notify: Parts['notify'] = { listener: () => {} }
-  const changeable = { retriable: options.retriable }
+  const reloadable = { retriable: options.retriable }
   const connection = new Connection({
     clock,
     log,
@@ -68,7 +68,7 @@ export function assemble(
     meaning: (answer) => {
       // The token may have been replaced, so the next request reads the credentials again.
       if (answer.status === 401) connection.doubt()
-      return meaningOf(answer, changeable.retriable)
+      return meaningOf(answer, reloadable.retriable)
     },
     refresh: async (budget) => {
       const access = await connection.access(budget)
@@ -91,7 +91,7 @@ export function assemble(
   })
   const source = new ObjectSource({ ...common, gateway, places, known })
   const groups = new Map<number, Group>()
-  const groupNumbered = (number: number): Group => {
+  const citusGroup = (number: number): Group => {
     const made = groups.get(number)
     if (made) return made
     const others = new KnownObjects({ ...common, holder: () => null, lockSeen: () => {} })
@@ -102,7 +102,7 @@ export function assemble(
   }
   const reload = (section: JsonObject): void => {
     const parsed = parseKubernetesOptions(section)
-    if (parsed.kind === 'options') changeable.retriable = parsed.options.retriable
+    if (parsed.kind === 'options') reloadable.retriable = parsed.options.retriable
     connection.doubt()
   }
   const rest = {
@@ -116,7 +116,7 @@ export function assemble(
     places,
     known,
     source,
-    group: groupNumbered,
+    group: citusGroup,
     notify,
     closing,
     reload,
@@ -134,10 +134,10 @@ class LockExpiryTimer {
   #until: Instant | null = null
   #isWaiting = false
 
-  constructor(clock: Clock, closing: AbortSignal, tell: () => void) {
+  constructor(clock: Clock, closing: AbortSignal, onExpiry: () => void) {
     this.#clock = clock
     this.#closing = closing
-    this.#onExpiry = tell
+    this.#onExpiry = onExpiry
   }
 
   /** Each renewal moves the expiry, but there is only ever one timer. */

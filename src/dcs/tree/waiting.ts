@@ -16,7 +16,7 @@ export async function waitForStore(
   signal: AbortSignal,
   connect: (budget: Budget) => Promise<StartOutcome>,
 ): Promise<StartOutcome> {
-  let toldAt: Instant = LONG_AGO
+  let loggedAt: Instant = LONG_AGO
   let last: StartOutcome | null = null
   for (;;) {
     const outcome = await withBudget(clock, timing.retryTimeoutMs, signal, connect)
@@ -24,10 +24,10 @@ export async function waitForStore(
     // A cancelled attempt says nothing about the DCS.
     if (signal.aborted && last) return last
     last = outcome
-    if (elapsedMs(toldAt, clock.now()) >= TELL_WAITING_MS) {
+    if (elapsedMs(loggedAt, clock.now()) >= TELL_WAITING_MS) {
       log.warning(`${store} cannot be used yet: ${withHint(outcome.reason, 'of the DCS')}`)
       log.info(`waiting on ${store}`)
-      toldAt = clock.now()
+      loggedAt = clock.now()
     }
     await clock.sleep(START_PAUSE_MS, signal)
     if (signal.aborted) return outcome

@@ -22,6 +22,10 @@ export interface SessionDeps {
   readonly credentials: ZooKeeperOptions['credentials']
 }
 
+/**
+ * `fault`: the server has answered with an error code. `lost`: there is no usable answer, and `sent` says whether the
+ * request may have arrived.
+ */
 export type Asked<T> =
   | { readonly kind: 'answer'; readonly value: T; readonly zxid: bigint; readonly sentAt: Instant }
   | { readonly kind: 'fault'; readonly code: number; readonly zxid: bigint }
@@ -42,17 +46,17 @@ interface SessionState {
 export class Session {
   readonly #deps: SessionDeps
   readonly #closing = new AbortController()
-  #held: SessionState | null = null
+  #session: SessionState | null = null
   #connection: Connection | null = null
   #connecting: Promise<Connection | string> | null = null
   #neededAt: Instant = LONG_AGO
   #lastAnswerAt: Instant = LONG_AGO
   /** The newest zxid that any server has reported. A server that is behind it refuses the session, so reads never go back in time. */
-  #lastSeen = 0n
+  #lastZxid = 0n
   /** The most recent reason why there was no connection. */
-  #trouble = 'no time is left'
+  #lastFailure = 'no time is left'
   /** The server that failed last is tried last. */
-  #failed: string | null = null
+  #lastFailedServer: string | null = null
 
   constructor(deps: SessionDeps) {
     this.#deps = deps
@@ -60,7 +64,7 @@ export class Session {
 
   /** The session id, as an ephemeral znode names its owner. */
   get id(): bigint | null {
-    return this.#held?.id ?? null
+    return this.#session?.id ?? null
   }
 
   get closing(): AbortSignal {
@@ -69,20 +73,20 @@ export class Session {
 
   /** The lease after a request that a quorum has carried out on this connection. */
   lease(sentAt: Instant): Lease {
-    return this.#held?.lifetime.lease(sentAt) ?? { sentAt, lastsMs: 0 }
+    return this.#session?.lifetime.lease(sentAt) ?? { sentAt, lastsMs: 0 }
   }
 
   /** How long the servers keep the session after its last request. */
   get timeoutMs(): number {
-    return this.#held?.lifetime.timeoutMs ?? 0
+    return this.#session?.lifetime.timeoutMs ?? 0
   }
 
   /** How long the ZooKeeper leader may take to learn of this session's activity. */
   get reportMs(): number {
-    return this.#held?.lifetime.reportMs ?? 0
+    return this.#session?.lifetime.reportMs ?? 0
   }
 
-  /** Notes that the agent is still at work, so that pings keep its keys alive. */
+  /** Records that the agent is still at work, so that pings keep its keys alive. */
   need(): void {
     this.#neededAt = this.#deps.clock.now()
   }
@@ -97,7 +101,7 @@ export class Session {
     let reason: string | null = null
     while (!budget.signal.aborted && !this.#closing.signal.aborted) {
       const current = this.#connection
-      if (current && current.ended === null && this.#held?.askedMs === this.#deps.timing().ttlMs) return current
+      if (current && current.ended === null && this.#session?.askedMs === this.#deps.timing().ttlMs) return current
       this.#connecting ??= this.#connect().finally(() => {
         this.#connecting = null
       })
@@ -108,7 +112,7 @@ export class Session {
       if (effort === 'once') break
       await this.#deps.clock.sleep(pauses.next(), budget.signal)
     }
-    return reason ?? this.#trouble
+    return reason ?? this.#lastFailure
   }
 
   /** Sends one request, and parses the answer with `read`. */
@@ -148,12 +152,12 @@ export class Session {
     this.#connection?.close('a new session is needed')
     const { ttlMs, retryTimeoutMs } = timing()
     // A changed `ttl` needs a new session. The next write of each key binds that key to the new session.
-    if (this.#held?.askedMs !== ttlMs) this.#held = null
+    if (this.#session?.askedMs !== ttlMs) this.#session = null
     // After `ttl` without an answer, the remembered zxid is dropped. The servers may have been restored from a backup, and then all would refuse it.
-    if (elapsedMs(this.#lastAnswerAt, clock.now()) > ttlMs) this.#lastSeen = 0n
+    if (elapsedMs(this.#lastAnswerAt, clock.now()) > ttlMs) this.#lastZxid = 0n
     const servers = await ensemble.servers(this.#closing.signal)
     if (typeof servers === 'string') return servers
-    const isLast = ({ address, port }: Server): boolean => `${address}:${port}` === this.#failed
+    const isLast = ({ address, port }: Server): boolean => `${address}:${port}` === this.#lastFailedServer
     const reasons: string[] = []
     for (const server of [...servers.filter((one) => !isLast(one)), ...servers.filter(isLast)]) {
       const limitMs = retryTimeoutMs / 3
@@ -163,7 +167,7 @@ export class Session {
       if (opened.kind === 'open' && opened.welcome.timeoutMs <= 0) {
         log.info('The session has ended in ZooKeeper, asking for a new one')
         opened.connection.close('the session has ended')
-        this.#held = null
+        this.#session = null
         opened = await withBudget(clock, limitMs, this.#closing.signal, (budget) =>
           this.#openConnection(server, budget),
         )
@@ -173,9 +177,9 @@ export class Session {
         return 'closed'
       }
       if (opened.kind === 'open') return this.#useConnection(opened, ttlMs)
-      this.#failed = `${server.address}:${server.port}`
+      this.#lastFailedServer = `${server.address}:${server.port}`
       reasons.push(opened.reason)
-      this.#trouble = opened.reason
+      this.#lastFailure = opened.reason
     }
     return [...new Set(reasons)].join('; ')
   }
@@ -183,12 +187,12 @@ export class Session {
   async #openConnection(server: Server, budget: Budget): Promise<Opened> {
     const tls = this.#deps.tls()
     if (tls?.kind === 'failed') return tls
-    const { id = 0n, password = NO_PASSWORD, askedMs = this.#deps.timing().ttlMs } = this.#held ?? {}
-    const greeting: Hello = { sessionId: id, password, timeoutMs: askedMs, lastSeen: this.#lastSeen }
+    const { id = 0n, password = NO_PASSWORD, askedMs = this.#deps.timing().ttlMs } = this.#session ?? {}
+    const greeting: Hello = { sessionId: id, password, timeoutMs: askedMs, lastSeen: this.#lastZxid }
     const opened = await Connection.open(server, tls?.settings ?? null, greeting, {
       clock: this.#deps.clock,
       budget,
-      onAnswer: (from, zxid, sentAt) => this.#answered(from, zxid, sentAt),
+      onAnswer: (from, zxid, sentAt) => this.#recordAnswer(from, zxid, sentAt),
     })
     if (opened.kind === 'failed' || opened.welcome.timeoutMs <= 0) return opened
     for (const { scheme, credential } of this.#deps.credentials) {
@@ -204,26 +208,26 @@ export class Session {
   #useConnection({ connection, welcome, sentAt }: Extract<Opened, { kind: 'open' }>, askedMs: number): Connection {
     const { clock, log } = this.#deps
     const lifetime = new Lifetime(welcome.timeoutMs, sentAt)
-    if (this.#held === null && welcome.timeoutMs < askedMs) {
+    if (this.#session === null && welcome.timeoutMs < askedMs) {
       log.warning(
         `ZooKeeper keeps a session for ${welcome.timeoutMs / 1000} s, not for the ttl of ${askedMs / 1000} s: that is how long ` +
           'the lock lasts. Its setting is maxSessionTimeout',
       )
     }
-    this.#held = { id: welcome.sessionId, password: welcome.password, askedMs, lifetime }
+    this.#session = { id: welcome.sessionId, password: welcome.password, askedMs, lifetime }
     this.#connection = connection
     this.#lastAnswerAt = clock.now()
     void this.#pingLoop(connection, lifetime)
     return connection
   }
 
-  #answered(from: Connection, zxid: bigint, sentAt: Instant): void {
+  #recordAnswer(from: Connection, zxid: bigint, sentAt: Instant): void {
     // The answers to authentication requests arrive before the connection becomes the current one, and are ignored here.
     if (from !== this.#connection) return
     const now = this.#deps.clock.now()
-    if (zxid > this.#lastSeen) this.#lastSeen = zxid
+    if (zxid > this.#lastZxid) this.#lastZxid = zxid
     this.#lastAnswerAt = now
-    this.#held?.lifetime.answered(sentAt, now)
+    this.#session?.lifetime.answered(sentAt, now)
   }
 
   /**
@@ -246,11 +250,11 @@ export class Session {
       const { owesSince } = connection
       const now = clock.now()
       const { loopWaitMs, retryTimeoutMs } = timing()
-      const patienceMs = retryTimeoutMs / 3
-      const longestMs = Math.min(loopWaitMs / 2, lifetime.timeoutMs / 4)
-      const isDue = elapsedMs(pingedAt, now) >= longestMs || (pingedAt < finalPingAt && finalPingAt <= now)
-      if (owesSince !== null && elapsedMs(owesSince, now) > patienceMs) {
-        connection.close(`no answer for ${(patienceMs / 1000).toFixed(1)} s`)
+      const answerLimitMs = retryTimeoutMs / 3
+      const pingIntervalMs = Math.min(loopWaitMs / 2, lifetime.timeoutMs / 4)
+      const isDue = elapsedMs(pingedAt, now) >= pingIntervalMs || (pingedAt < finalPingAt && finalPingAt <= now)
+      if (owesSince !== null && elapsedMs(owesSince, now) > answerLimitMs) {
+        connection.close(`no answer for ${(answerLimitMs / 1000).toFixed(1)} s`)
       } else if (isDue && elapsedMs(this.#neededAt, now) < loopWaitMs + pauseMs) {
         connection.ping()
         pingedAt = now

@@ -4,39 +4,42 @@ import { isNotable, isWell, partOf } from './notable.ts'
 import { isPromotion } from './reasons.ts'
 import type { Story, StoryKind } from './story.ts'
 
-/*
- * When all hosts lose power, no journal records a cause: there is only a gap, followed by starts, crashes and an election. This file merges
- * those into one incident (`Story`) for `matriarchctl why`.
+/**
+ * When all hosts lose power, no journal records a cause: there is only a gap, followed by starts, crashes and an
+ * election. This file merges those into one incident (`Story`) for `matriarchctl why`. An incident's `anchor` is the
+ * event that defines it, and an event's `previous` is the cycle that its member had journalled before.
  */
 
 /** The kinds of incident that members produce while they come back one by one. */
-const COMING_BACK: readonly StoryKind[] = ['start', 'crash', 'leaderless', 'refusal']
+const RESTART_INCIDENT_KINDS: readonly StoryKind[] = ['start', 'crash', 'leaderless', 'refusal']
 /** A replica that starts within this time after the primary is back still belongs to the outage. */
-const FOLLOW_MS = 30_000
+const LATE_REPLICA_MS = 30_000
 
 /**
- * Finds a period in which no agent wrote its journal and which the agent start `first` ended. Returns the start of each agent after that period, or
+ * Finds a period in which no agent wrote its journal and which the agent start `firstStart` ended. Returns the start of each agent after that period, or
  * an empty list if there was no such period. The leader's agent must be among them, because otherwise the leader may have served its clients all the
  * time.
  */
-function startsAfterSilence(events: readonly JournalEvent[], first: JournalEvent): readonly JournalEvent[] {
-  const members = new Set(events.filter(({ at }) => at < first.at).map(({ member }) => member))
+function startsAfterSilence(events: readonly JournalEvent[], firstStart: JournalEvent): readonly JournalEvent[] {
+  const members = new Set(events.filter(({ at }) => at < firstStart.at).map(({ member }) => member))
   const starts = [...members].flatMap((member) => {
-    const start = events.find((one) => one.member === member && one.at >= first.at && isStep(one, 'did', 'start agent'))
-    return start?.previous && start.previous.until < first.at ? [start] : []
+    const start = events.find(
+      (one) => one.member === member && one.at >= firstStart.at && isStep(one, 'did', 'start agent'),
+    )
+    return start?.previous && start.previous.until < firstStart.at ? [start] : []
   })
-  if (starts.length < members.size || !starts.includes(first)) return []
-  const leader = leaderAmong(starts, lastLeaderAfter(events, first))
+  if (starts.length < members.size || !starts.includes(firstStart)) return []
+  const leader = leaderAmong(starts, lastLeaderAfter(events, firstStart))
   if (!leader) return []
   // PostgreSQL keeps running without its agent in a pause, and otherwise until the lease ends. So this was an outage only if the leader's new agent
   // found PostgreSQL stopped.
-  const found = events.find(
+  const firstObservation = events.find(
     (one) =>
       one.member === leader.member &&
       one.at >= leader.at &&
       (isStep(one, 'saw', 'PostgreSQL is not running') || isWell(one) || isTaking(one)),
   )
-  return found && isStep(found, 'saw', 'PostgreSQL is not running') ? starts : []
+  return firstObservation && isStep(firstObservation, 'saw', 'PostgreSQL is not running') ? starts : []
 }
 
 /** Returns the agent start of the member `name`, if that member was the leader in its last journalled cycle before the start. */
@@ -61,27 +64,29 @@ function lastLeaderAfter(events: readonly JournalEvent[], start: JournalEvent): 
 /** Reports a power cut of all members as one incident, which includes the failover that may have ended it. */
 export function withOutages(stories: readonly Story[], events: readonly JournalEvent[]): readonly Story[] {
   let all = stories
-  for (const first of events.filter((event) => isStep(event, 'did', 'start agent'))) {
-    const starts = startsAfterSilence(events, first)
+  for (const firstStart of events.filter((event) => isStep(event, 'did', 'start agent'))) {
+    const starts = startsAfterSilence(events, firstStart)
     if (starts.length === 0) continue
     const from = Math.max(...starts.map(({ previous }) => previous?.until ?? 0))
-    const back = events.find(
-      (one) => one.at >= first.at && (isPromotion(one) || isLeading(one) || isLedByOther(one, starts)),
+    const leaderBack = events.find(
+      (one) => one.at >= firstStart.at && (isPromotion(one) || isLeading(one) || isLedByOther(one, starts)),
     )
-    const backAt = back?.at ?? Number.POSITIVE_INFINITY
-    const change = all.find(({ leaders, anchor }) => leaders && anchor.at >= first.at && anchor.at <= backAt)
+    const backAt = leaderBack?.at ?? Number.POSITIVE_INFINITY
+    const leaderChange = all.find(({ leaders, anchor }) => leaders && anchor.at >= firstStart.at && anchor.at <= backAt)
     // The start of an agent after the primary was back belongs to the outage only if that agent was down during the outage.
-    const parts = all.filter(
+    const absorbed = all.filter(
       (one) =>
-        one === change ||
-        ((COMING_BACK.includes(one.kind) || isStoreSilent(one.anchor)) && one.from >= first.at && one.from <= backAt) ||
-        (one.kind === 'start' && starts.includes(one.anchor) && one.from <= backAt + FOLLOW_MS),
+        one === leaderChange ||
+        ((RESTART_INCIDENT_KINDS.includes(one.kind) || isStoreSilent(one.anchor)) &&
+          one.from >= firstStart.at &&
+          one.from <= backAt) ||
+        (one.kind === 'start' && starts.includes(one.anchor) && one.from <= backAt + LATE_REPLICA_MS),
     )
-    const meanwhile = events.filter(({ at }) => at >= first.at && at <= backAt)
-    const merged = [...new Set([...meanwhile, ...parts.flatMap((part) => part.events)])]
-      .filter(({ at }) => at >= first.at)
+    const meanwhile = events.filter(({ at }) => at >= firstStart.at && at <= backAt)
+    const merged = [...new Set([...meanwhile, ...absorbed.flatMap((part) => part.events)])]
+      .filter(({ at }) => at >= firstStart.at)
       .sort((one, other) => one.at - other.at)
-    const leader = leaderAmong(starts, lastLeaderAfter(events, first)) ?? first
+    const leader = leaderAmong(starts, lastLeaderAfter(events, firstStart)) ?? firstStart
     const story: Story = {
       kind: 'outage',
       subject: leader.member,
@@ -90,18 +95,18 @@ export function withOutages(stories: readonly Story[], events: readonly JournalE
       request: null,
       askedBy: null,
       isFormerSilent: false,
-      ...change,
+      ...leaderChange,
       from,
-      until: merged.findLast((one) => isNotable(one) && !isStoreSilent(one))?.at ?? first.at,
+      until: merged.findLast((one) => isNotable(one) && !isStoreSilent(one))?.at ?? firstStart.at,
       events: merged,
       outage: {
         members: starts.map(({ member }) => member).sort(),
         gaps: starts.map(({ member, previous, at }) => ({ member, from: previous?.until ?? from, until: at })),
-        startedAt: first.at,
-        backAt: back?.at ?? null,
+        startedAt: firstStart.at,
+        backAt: leaderBack?.at ?? null,
       },
     }
-    all = [...all.filter((one) => !parts.includes(one)), story]
+    all = [...all.filter((one) => !absorbed.includes(one)), story]
   }
   return all
 }

@@ -10,7 +10,8 @@ const DISABLING: readonly string[] = [
   'data_unusable',
   'cannot_start',
 ] satisfies ProblemCode[]
-const EXPLAINED: readonly StoryKind[] = ['failover', 'demotion', 'leaderless', 'crash']
+/** The kinds of incident (`Story`) that `matriarchctl why` explains by such a problem. */
+const EXPLAINABLE_KINDS: readonly StoryKind[] = ['failover', 'demotion', 'leaderless', 'crash']
 
 function disablingTexts(event: JournalEvent | undefined): readonly string[] {
   if (!event || !isStep(event, 'saw', 'problems')) return []
@@ -25,7 +26,7 @@ function disablingTexts(event: JournalEvent | undefined): readonly string[] {
  */
 export function withStandingProblems(stories: readonly Story[], events: readonly JournalEvent[]): readonly Story[] {
   return stories.map((story) => {
-    if (!EXPLAINED.includes(story.kind)) return story
+    if (!EXPLAINABLE_KINDS.includes(story.kind)) return story
     const last = events.findLast(
       (one) =>
         one.member === story.subject &&
@@ -39,7 +40,7 @@ export function withStandingProblems(stories: readonly Story[], events: readonly
 
 /** Returns a sentence for each disabling problem that the incident's member reported. */
 export function problemWords(story: Story): readonly string[] {
-  if (!EXPLAINED.includes(story.kind) || story.request) return []
+  if (!EXPLAINABLE_KINDS.includes(story.kind) || story.request) return []
   const own = causesOf(story).filter(({ member }) => member === story.subject)
   const texts = own.map(disablingTexts).findLast((found) => found.length > 0) ?? []
   return texts.map((text) => `${story.subject} reported: ${text}.`)

@@ -5,19 +5,22 @@ import { blockerWords, causeWords } from '../stall-words.ts'
 import { type JournalEvent, numberOf, type Told, textOf } from './events.ts'
 import { isNotable } from './notable.ts'
 
-/*
- * Turns each journal event into a line of the timeline of `matriarchctl why`. Any release may have written the event, so no field is relied
- * on.
+/**
+ * Turns each event of an agent's journal into a line of the timeline of `matriarchctl why`. Any release may have
+ * written the event, so each field of its detail may be missing or have another type.
  */
 
-/** The text for each step that the journal can hold. A missing step is a compile error. */
+/**
+ * The text for each step that the journal can hold, by the event's `kind` and then its `what`. A missing step is a
+ * compile error.
+ */
 type StepWords = {
   readonly [K in keyof JournalSteps]: {
     readonly [W in keyof JournalSteps[K]]: (detail: Told<JournalSteps[K][W]>) => string
   }
 }
 
-const WORDS: StepWords = {
+const STEP_TEXTS: StepWords = {
   saw: {
     leader: ({ from, to, ttlMs, wasShutDown }) => {
       const before = textOf(from)
@@ -26,7 +29,7 @@ const WORDS: StepWords = {
       const ttl = numberOf(ttlMs)
       return `saw that the leader key of ${before ?? 'an unknown member'} is gone${ttl === null ? '' : ` (leases last ${ttl / 1000} s)`}`
     },
-    'last leader': ({ member }) => `read in the DCS that ${plain(member)} had led last`,
+    'last leader': ({ member }) => `read in the DCS that ${valueText(member)} had led last`,
     'PostgreSQL is not running': ({ role, holdsLock }) =>
       `saw that PostgreSQL does not run (it was ${textOf(role) ?? 'without a role'}${holdsLock === true ? ', with the leader key' : ''})`,
     'backend crashed': () =>
@@ -35,32 +38,32 @@ const WORDS: StepWords = {
     'stall began': ({ cause, detail }) => `detected: ${causeWords(cause)}${because(detail)}`,
     'stall ended': ({ cause, forMs }) => `over after ${duration(numberOf(forMs) ?? 0)}: ${causeWords(cause)}`,
     'synchronous standby stalled': ({ member, stalledMs, lagBytes }) =>
-      `saw that synchronous standby ${plain(member)} had confirmed no WAL for ${duration(numberOf(stalledMs) ?? 0)} (${plain(lagBytes)} bytes behind)`,
-    'standby caught up': ({ member }) => `saw that standby ${plain(member)} has caught up after its stall`,
+      `saw that synchronous standby ${valueText(member)} had confirmed no WAL for ${duration(numberOf(stalledMs) ?? 0)} (${valueText(lagBytes)} bytes behind)`,
+    'standby caught up': ({ member }) => `saw that standby ${valueText(member)} has caught up after its stall`,
     'promotion stalled': ({ pendingBytes }) =>
-      `its promotion is stuck: WAL replay stands still with ${plain(pendingBytes)} bytes left`,
+      `its promotion is stuck: WAL replay stands still with ${valueText(pendingBytes)} bytes left`,
     'commits wait for a standby': ({ doWait }) =>
       `its commits ${doWait === true ? 'wait' : 'may not wait'} for a standby`,
     'rejoin of the site': () => 'saw that it has to set its data aside and copy the partner site',
     'promotion finished': () => 'finished its promotion',
     'leader key revoked': ({ leader }) => `was told that the voters had revoked the leader key of ${textOf(leader)}`,
     'peer lease expired': ({ because: reason, lost }) =>
-      `the lease guard had suspended PostgreSQL (${plain(reason)}), and ${lost === true ? 'killed it because the leader key was lost' : 'resumed it because the leader key was not revoked'}`,
+      `the lease guard had suspended PostgreSQL (${valueText(reason)}), and ${lost === true ? 'killed it because the leader key was lost' : 'resumed it because the leader key was not revoked'}`,
     'store unreachable': ({ reason }) => `got no answer from the DCS${because(reason)}`,
     problems: ({ texts }) => {
-      const told = Array.isArray(texts) ? texts.flatMap((text) => textOf(text) ?? []) : []
-      return told.length > 0 ? `reported: ${told.join('; ')}` : 'no longer reports a problem'
+      const reported = Array.isArray(texts) ? texts.flatMap((text) => textOf(text) ?? []) : []
+      return reported.length > 0 ? `reported: ${reported.join('; ')}` : 'no longer reports a problem'
     },
-    'REST request': (detail) => `was asked by ${askerWords(detail)}: ${plain(detail.request)}`,
+    'REST request': (detail) => `was asked by ${askerWords(detail)}: ${valueText(detail.request)}`,
     'failover request': ({ leader, member }) => `saw the request${aimed(leader, member)}`,
     'no initialize key, yet there may be data': ({ member }) =>
       `makes no new cluster: the DCS knows of none, but ${textOf(member) ?? 'another member'} may have data`,
   },
   asked: {
-    'acquire lock': (detail) => storeWords(detail, TAKE_LOCK),
-    'take lock': (detail) => storeWords(detail, TAKE_LOCK),
+    'acquire lock': (detail) => lockCallText(detail, TAKE_LOCK),
+    'take lock': (detail) => lockCallText(detail, TAKE_LOCK),
     'renew lock': (detail) =>
-      storeWords(detail, {
+      lockCallText(detail, {
         wish: 'renew its leader key',
         done: 'renewed its leader key',
         refused: 'lost the leader key',
@@ -75,7 +78,7 @@ const WORDS: StepWords = {
       `refused a request to switch over${aimed(leader, candidate)}${because(reason)}`,
     'history diverged': ({ because: reason, switchpoint }) => {
       const point = numberOf(switchpoint)
-      const from = point === null ? '' : `, from ${position(point)} on`
+      const from = point === null ? '' : `, from ${lsnText(point)} on`
       return `its WAL is not part of the leader's${from}: it can not follow as it is (${textOf(reason) ?? ''})`
     },
     'history is a prefix of the leader': () => "can follow the leader: its WAL is part of the leader's",
@@ -93,49 +96,52 @@ const WORDS: StepWords = {
     'accept request': ({ action, candidate }) =>
       `accepted a ${textOf(action) ?? 'request'}${aimed(undefined, candidate)}`,
     'dismiss request': ({ because: reason }) => `dismissed a request: ${textOf(reason) ?? 'its time is over'}`,
-    demote: ({ mode }) => `began to demote itself${MODES[textOf(mode) ?? ''] ?? ''}`,
+    demote: ({ mode }) => `began to demote itself${DEMOTION_MODE_TEXTS[textOf(mode) ?? ''] ?? ''}`,
     // How many routers held their clients before a planned stop, and how long that took.
     'let clients wait': ({ routers, held, open, tookMs }) => {
       const left = numberOf(open) ?? 0
       const unended = left === 0 ? '' : `; ${left} ${left === 1 ? 'transaction' : 'transactions'} had not ended`
-      return `let clients wait at ${plain(held)} of ${plain(routers)} poolers, in ${duration(numberOf(tookMs) ?? 0)}${unended}`
+      return `let clients wait at ${valueText(held)} of ${valueText(routers)} poolers, in ${duration(numberOf(tookMs) ?? 0)}${unended}`
     },
     'stop PostgreSQL': ({ mode, outcome, tookMs }) =>
       `${stopped(outcome)} (${textOf(mode) ?? ''}, ${duration(numberOf(tookMs) ?? 0)})`,
     'stop PostgreSQL for shutdown': ({ outcome }) => `its agent received a stop signal: ${stopped(outcome)}`,
     'revoke leader key': ({ leader, voters, silentMs }) =>
-      `revoked the leader key of ${plain(leader)} after ${duration(numberOf(silentMs) ?? 0)} without a heartbeat, with the consent of the voters (${Array.isArray(voters) ? voters.map(plain).join(', ') : ''})`,
+      `revoked the leader key of ${valueText(leader)} after ${duration(numberOf(silentMs) ?? 0)} without a heartbeat, with the consent of the voters (${Array.isArray(voters) ? voters.map(valueText).join(', ') : ''})`,
     'delete leader key': ({ outcome }) =>
-      isDone(outcome) ? 'gave the leader key back' : `tried to give the leader key back: ${plain(outcome)}`,
+      isDone(outcome) ? 'gave the leader key back' : `tried to give the leader key back: ${valueText(outcome)}`,
     'archive the shutdown checkpoint': ({ archived }) =>
       archived === true ? 'archived its last WAL file' : 'could not archive its last WAL file',
     restart: () => 'was asked to restart PostgreSQL',
     promote: ({ outcome, timeline }) =>
-      `promotion: ${plain(outcome)}${numberOf(timeline) === null ? '' : `, timeline ${numberOf(timeline)}`}`,
+      `promotion: ${valueText(outcome)}${numberOf(timeline) === null ? '' : `, timeline ${numberOf(timeline)}`}`,
     'terminate sessions blocking replay': ({ pids }) =>
       `terminated the sessions that blocked WAL replay: pid ${list(pids)}`,
     'undo ALTER SYSTEM': ({ parameter, value }) =>
-      `undid ${plain(parameter)} = '${plain(value)}', set by ALTER SYSTEM or in a file`,
+      `undid ${valueText(parameter)} = '${valueText(value)}', set by ALTER SYSTEM or in a file`,
     'reserve timeline': ({ timeline, outcome }) =>
-      isDone(outcome) ? `reserved timeline ${plain(timeline)}` : `could not reserve timeline ${plain(timeline)}`,
+      isDone(outcome)
+        ? `reserved timeline ${valueText(timeline)}`
+        : `could not reserve timeline ${valueText(timeline)}`,
     'win initialize': () => 'may make the new cluster: it was the first to say so in the DCS',
     'open new cluster': ({ systemIdentifier }) =>
-      `opened the new cluster, system identifier ${plain(systemIdentifier)}`,
+      `opened the new cluster, system identifier ${valueText(systemIdentifier)}`,
     clone: ({ source, cloned }) =>
       cloned === true
-        ? `copied the data ${plain(source)}`
-        : `failed to copy the data ${plain(source)} (its log says why)`,
+        ? `copied the data ${valueText(source)}`
+        : `failed to copy the data ${valueText(source)} (its log says why)`,
     pg_rewind: ({ source, outcome, reason }) =>
-      `pg_rewind from ${textOf(source) ?? '?'}: ${plain(outcome)}${because(reason)}`,
+      `pg_rewind from ${textOf(source) ?? '?'}: ${valueText(outcome)}${because(reason)}`,
     'save diverged WAL': ({ commits, save_error: error }) =>
-      `${error ? 'could not save all of' : 'saved'} its diverged WAL (commits: ${plain(commits)})`,
+      `${error ? 'could not save all of' : 'saved'} its diverged WAL (commits: ${valueText(commits)})`,
     'throw away WAL': ({ timeline, from, to, by }) =>
-      `gives up what only it has: WAL of timeline ${plain(timeline)} from ${position(numberOf(from))} to ${position(numberOf(to))}, by ${plain(by)}`,
+      `gives up what only it has: WAL of timeline ${valueText(timeline)} from ${lsnText(numberOf(from))} to ${lsnText(numberOf(to))}, by ${valueText(by)}`,
     'upgrade in place': ({ phase, from, to, because: reason }) => {
-      if (phase === 'upgraded') return `upgraded its data in place, from PostgreSQL ${plain(from)} to ${plain(to)}`
+      if (phase === 'upgraded')
+        return `upgraded its data in place, from PostgreSQL ${valueText(from)} to ${valueText(to)}`
       return phase === 'returned'
-        ? `took the cluster back from PostgreSQL ${plain(to)} to ${plain(from)}, with the data that it had kept`
-        : `aborted the upgrade to PostgreSQL ${plain(to)}${because(reason)}`
+        ? `took the cluster back from PostgreSQL ${valueText(to)} to ${valueText(from)}, with the data that it had kept`
+        : `aborted the upgrade to PostgreSQL ${valueText(to)}${because(reason)}`
     },
     'admit clients': ({ isOpen }) =>
       isOpen === true
@@ -158,32 +164,32 @@ export function stepWords(event: JournalEvent): string | null {
   if (event.kind === 'result') return `${textOf(event.detail.text) ?? event.what} [rule ${event.what}]`
   if (event.kind === 'considered') return `considered ${event.what}: ${verdictWords(event.detail)}`
   const { kind, what } = event
-  const words: Readonly<Record<string, (detail: JsonObject) => string>> = WORDS[kind]
+  const words: Readonly<Record<string, (detail: JsonObject) => string>> = STEP_TEXTS[kind]
   const detail: JsonObject = isObject(event.detail) ? event.detail : {}
   return Object.hasOwn(words, what) ? (words[what]?.(detail) ?? null) : unknownStep(kind, what, detail)
 }
 
 /** A step that only a newer agent knows is shown unchanged. */
 function unknownStep(kind: string, what: string, detail: JsonObject): string {
-  const shown = Object.entries(detail).map(([key, value]) => `${key} ${plain(value)}`)
+  const shown = Object.entries(detail).map(([key, value]) => `${key} ${valueText(value)}`)
   return `${kind} ${what}${shown.length === 0 ? '' : ` (${shown.join(', ')})`}`
 }
 
-interface StoreWords {
+interface LockCallTexts {
   readonly wish: string
   readonly done: string
   readonly refused: string
 }
 
-const TAKE_LOCK: StoreWords = {
+const TAKE_LOCK: LockCallTexts = {
   wish: 'give it the leader key',
   done: 'got the leader key',
   refused: 'did not get the leader key',
 }
 
-function storeWords(
+function lockCallText(
   { answer, reason }: Told<{ readonly answer: string; readonly reason: string }>,
-  { wish, done, refused }: StoreWords,
+  { wish, done, refused }: LockCallTexts,
 ): string {
   if (isDone(answer)) return done
   if (answer === 'refused') return `${refused}${because(reason)}`
@@ -197,17 +203,17 @@ function because(reason: Json | undefined): string {
 }
 
 function stopped(outcome: Json | undefined): string {
-  return outcome === 'stopped' ? 'stopped PostgreSQL' : `did not stop PostgreSQL: ${plain(outcome)}`
+  return outcome === 'stopped' ? 'stopped PostgreSQL' : `did not stop PostgreSQL: ${valueText(outcome)}`
 }
 
 /** Older agents write no `text`, and put the log's wording into `action`. */
 export function actionText({ text, action }: Told<{ readonly action: string; readonly text: string }>): string {
-  const told = textOf(text) ?? textOf(action) ?? 'something'
-  // The log has Patroni's words for every start of a standby, also for that after a clean reboot.
-  return told === longAction('start-replica').text ? 'starting as a standby' : told
+  const reported = textOf(text) ?? textOf(action) ?? 'something'
+  // The log uses Patroni's wording for every start of a standby, which misleads after a clean reboot.
+  return reported === longAction('start-replica').text ? 'starting as a standby' : reported
 }
 
-const MODES: Readonly<Record<string, string>> = {
+const DEMOTION_MODE_TEXTS: Readonly<Record<string, string>> = {
   graceful: ' cleanly',
   immediate: ' at once, and gives the leader key away',
   'immediate-nolock': ' at once, for it no longer has the leader key',
@@ -221,13 +227,13 @@ export function askerWords({ by, from }: Told<{ readonly by: string | null; read
 }
 
 /** Formats an LSN as PostgreSQL does. */
-function position(lsn: number | null): string {
+function lsnText(lsn: number | null): string {
   if (lsn === null) return '?'
   const [high, low] = [Math.floor(lsn / 2 ** 32), lsn % 2 ** 32]
   return `${high.toString(16)}/${low.toString(16)}`.toUpperCase()
 }
 
-const list = (value: Json | undefined): string => (Array.isArray(value) ? value.map(plain).join(', ') : '')
+const list = (value: Json | undefined): string => (Array.isArray(value) ? value.map(valueText).join(', ') : '')
 
 const VERDICTS: Readonly<Record<Verdict, (bytes: number | null, timeline: number | null) => string>> = {
   fit: () => 'could take over',
@@ -264,7 +270,7 @@ export function aimed(leader: Json | undefined, candidate: Json | undefined): st
   return `${from ? ` from ${from}` : ''}${to ? ` to ${to}` : ''}`
 }
 
-function plain(value: Json | undefined): string {
+function valueText(value: Json | undefined): string {
   return typeof value === 'string' ? value : JSON.stringify(value ?? '?')
 }
 

@@ -16,13 +16,13 @@ export async function awaitRelease(ha: AbsenceScope, signal: AbortSignal): Promi
   if (!isLeaving(ha)) return
   const { memory, name, log } = ha
   const leader = memory.store.view && lockOwner(memory.store.view)
-  // In a pause a primary goes on without the lock, so a lost lock does not mean that it is deposed.
-  const isDeposed = (view: ClusterView): boolean => lockOwner(view) !== leader && !memory.settings.paused
+  // In a pause a primary goes on without the lock, so a lost lock does not mean that the leader is deposed.
+  const isLeaderDeposed = (view: ClusterView): boolean => lockOwner(view) !== leader && !memory.settings.paused
   // The wait lasts two cycles, because the leader's current cycle may have missed the tag `nosync`.
   const limitMs = (await publishMember(ha, signal)) === 'done' ? 2 * memory.settings.loopWaitMs : 0
   await awaitInDcs(ha, { limitMs, events: ['sync', 'leader'] }, signal, async () => {
     const view = await loadView(ha, signal)
-    if (!view || !isVoter(view.sync, name) || isDeposed(view)) return true
+    if (!view || !isVoter(view.sync, name) || isLeaderDeposed(view)) return true
     log.info('This standby stops when the leader has taken it out of the sync key')
     return false
   })
@@ -30,7 +30,7 @@ export async function awaitRelease(ha: AbsenceScope, signal: AbortSignal): Promi
   if (signal.aborted || (view && !isVoter(view.sync, name))) return
   // The standby disconnects from a deposed leader, because no cycle changes its upstream meanwhile. A commit that it confirmed to that leader
   // would be missing on the next primary.
-  if (view && isDeposed(view))
+  if (view && isLeaderDeposed(view))
     await ha.lifecycle.follow({ upstream: null, role: 'replica', timeoutMs: null, reload: true }, signal)
   else log.warning('This standby may still be synchronous, so commits can wait while it is away')
 }

@@ -1,7 +1,11 @@
 /**
- * An agent that is told to exit stops PostgreSQL, and no cycle runs any more meanwhile. A leader's lock must neither expire during a long shutdown
- * checkpoint, when a replica may still lack commits, nor stay until `ttl` has passed. So the shutdown renews the lock itself, if
- * `primary_stall_timeout` limits a stop that hangs. It releases the lock once a successor has that checkpoint or the server has stopped.
+ * An agent that is told to exit stops PostgreSQL, and no cycle runs any more meanwhile. A leader's lock must not expire
+ * during a long shutdown checkpoint, when a replica may still lack commits. Nor should it stay until `ttl` has passed.
+ * So the shutdown renews the lock itself, provided that `primary_stall_timeout` limits a stop that hangs. It releases
+ * the lock once a successor has that checkpoint or the server has stopped.
+ *
+ * In failsafe mode the other members may have promised this primary not to take the lock for one `ttl`. The shutdown
+ * sends them a farewell, which releases them from that promise.
  */
 import { EMPTY_VIEW, isLocked, lockOwner } from '../../cluster/keys/view.ts'
 import { primaryStopLimitMs } from '../../cluster/settings/settings.ts'
@@ -22,11 +26,11 @@ import { endLongAction } from './demotion.ts'
 import { sayFarewell } from './farewell.ts'
 import { endOfShutdown, runsAnother, stopStallLimitMs, successorHasCheckpoint } from './handover.ts'
 
-type Ending = AbsenceScope & Pick<Ha, 'fence' | 'dataDirectory' | 'peers'>
+type ShutdownScope = AbsenceScope & Pick<Ha, 'fence' | 'dataDirectory' | 'peers'>
 
 /** How long the agent of a stopped leader stays up to tell the other members that its server has stopped. */
 const STAY_MS = 5000
-const LOOK_AGAIN_MS = 250
+const POLL_MS = 250
 
 /**
  * Whether this agent has to answer `GET /patroni` until `shutdown` returns. In failsafe mode a member that was just started takes a free lock
@@ -35,7 +39,7 @@ const LOOK_AGAIN_MS = 250
  * deleted pod does.
  */
 export function successorsMayAsk(ha: Pick<Ha, 'memory' | 'clock' | 'name'>): boolean {
-  return !ha.memory.settings.paused && (leads(ha) || awaitsSuccessor(ha))
+  return !ha.memory.settings.paused && (isOrSeemsLeader(ha) || awaitsSuccessor(ha))
 }
 
 /**
@@ -49,13 +53,13 @@ function awaitsSuccessor(ha: Pick<Ha, 'memory' | 'clock' | 'name'>): boolean {
   return settings.failsafeMode && wasLast && !hasPromised(ha)
 }
 
-function leads(ha: Pick<Ha, 'memory' | 'clock' | 'name'>): boolean {
+function isOrSeemsLeader(ha: Pick<Ha, 'memory' | 'clock' | 'name'>): boolean {
   const { view } = ha.memory.store
   return isLeader(ha) || (view !== null && lockOwner(view) === ha.name)
 }
 
 /** Shuts the agent down cleanly. The caller must have ended the HA loop. */
-export async function shutdown(ha: Ending, signal: AbortSignal): Promise<void> {
+export async function shutdown(ha: ShutdownScope, signal: AbortSignal): Promise<void> {
   const { memory, postgres, fence, log } = ha
   await endLongAction(ha)
   if (memory.settings.paused) {
@@ -64,13 +68,13 @@ export async function shutdown(ha: Ending, signal: AbortSignal): Promise<void> {
     return
   }
   if (memory.bootstrap.joinAborted) return
-  const leader = leads(ha)
-  const stays = leader ? memory.settings.failsafeMode : awaitsSuccessor(ha)
+  const leader = isOrSeemsLeader(ha)
+  const staysForSuccessor = leader ? memory.settings.failsafeMode : awaitsSuccessor(ha)
   if (!leader && postgres.isAlive()) noteFinalStop(memory)
   await awaitRelease(ha, signal)
   // Even if no server runs, the agent must disable the watchdog, release the lock and publish its last member key.
   await stopServer(ha, leader, signal)
-  if (stays) await waitForSuccessor(ha, signal)
+  if (staysForSuccessor) await waitForSuccessor(ha, signal)
 }
 
 /** The wait ends early if the DCS does not answer, or if no other member runs. */
@@ -82,7 +86,7 @@ function waitForSuccessor(ha: Pick<Ha, 'clock' | 'dcs' | 'name'>, signal: AbortS
       const view = read.value
       if (isLocked(view) && lockOwner(view) !== ha.name) return
       if (!runsAnother(view, ha.name)) return
-      await deadlineEvent(ha, LOOK_AGAIN_MS, budget.signal, ['leader'])
+      await deadlineEvent(ha, POLL_MS, budget.signal, ['leader'])
     }
   })
 }
@@ -94,14 +98,14 @@ function waitForSuccessor(ha: Pick<Ha, 'clock' | 'dcs' | 'name'>, signal: AbortS
 async function renewUntil(ha: StoreReader & Pick<Ha, 'fence'>, end: AbortSignal, signal: AbortSignal): Promise<void> {
   const { clock, memory } = ha
   while (isLeader(ha) && !end.aborted) {
-    const pauseMs = Math.max(LOOK_AGAIN_MS, elapsedMs(clock.now(), memory.lease.until) / 3)
+    const pauseMs = Math.max(POLL_MS, elapsedMs(clock.now(), memory.lease.until) / 3)
     await withBudget(clock, pauseMs, end, (pause) => aborted(pause.signal))
     const c = end.aborted ? null : await freshCycle(ha, signal)
     if (c && holdsLock(c)) await renewLock(c)
   }
 }
 
-async function stopServer(ha: Ending, leader: boolean, signal: AbortSignal): Promise<void> {
+async function stopServer(ha: ShutdownScope, leader: boolean, signal: AbortSignal): Promise<void> {
   const { memory, lifecycle, postgres, fence, log } = ha
   const view = memory.store.view ?? EMPTY_VIEW
   const { role } = postgres
@@ -113,11 +117,11 @@ async function stopServer(ha: Ending, leader: boolean, signal: AbortSignal): Pro
     return renewing
   }
   // A primary in failsafe mode that has just read the free lock no longer counts as the leader, but the promises to it still hold.
-  const isPromised = openPromises(ha) !== null
-  // The farewell releases the members from their failsafe promises (farewell.ts). It runs beside the work on the lock, so that neither a silent DCS
-  // nor a silent member delays the other.
+  const hasFailsafeConsent = openPromises(ha) !== null
+  // The farewell (farewell.ts) runs concurrently with the release of the lock, so that neither a silent DCS nor a
+  // silent member delays the other.
   let farewell: Promise<void> | undefined
-  const release = async ({ checkpoint, previous }: ShutdownPositions): Promise<boolean> => {
+  const onCheckpointWritten = async ({ checkpoint, previous }: ShutdownPositions): Promise<boolean> => {
     if (released) return true
     // The archiver may keep the postmaster running for a long time. The role `demoted` tells the other members that the server takes no more
     // writes.
@@ -146,7 +150,7 @@ async function stopServer(ha: Ending, leader: boolean, signal: AbortSignal): Pro
       beforeSignal: async () => {
         if (stallLimitMs !== null) renewing = renewUntil(ha, checkpointed.signal, signal)
       },
-      ...(leader || isPromised ? { onShutdownCheckpoint: release } : {}),
+      ...(leader || hasFailsafeConsent ? { onShutdownCheckpoint: onCheckpointWritten } : {}),
     },
     signal,
   )
@@ -159,7 +163,7 @@ async function stopServer(ha: Ending, leader: boolean, signal: AbortSignal): Pro
     )
     return farewell
   }
-  if ((leader || isPromised) && !released) {
+  if ((leader || hasFailsafeConsent) && !released) {
     const positions = postgres.hasKilledProcesses ? null : await endOfShutdown(ha, signal)
     if (positions) farewell ??= sayFarewell(ha, positions.checkpoint, signal)
     if (leader) await deleteLock(ha, signal, positions?.previous ?? null)

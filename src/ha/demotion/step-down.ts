@@ -16,7 +16,8 @@ import type { DemotionMode } from './demotion-plan.ts'
 export const STALL_STEP_DOWN_INTERVAL_MS = 600_000
 
 /**
- * `lastAt` comes from the wall clock of another host, so a time in the far future must not bar failovers for ever.
+ * Returns for how long the rate limit still forbids another failover. `lastAt` comes from the wall clock of another
+ * host, so a time in the far future must not bar failovers for ever.
  * @param lastAt the last failover of its kind as the DCS has it, in seconds since 1970
  */
 export function failoverBarredForMs(lastAt: number | undefined, wallMs: number): number {

@@ -16,15 +16,16 @@ const RECENT_MINUTES = 5
 const TRIAL_MS = 5000
 
 /**
- * What the primary has measured of its host and network, and whether that allows a short timeout.
- * A short timeout needs that no recent silence exceeded half of it, that every voter answers in time, and that the lease guard acts within its
- * share. Packet loss or a busy host can rule it out later, and the primary then returns to the default.
+ * What the primary has measured of its host and network, and whether that allows a short timeout. That needs three
+ * things: no recent silence exceeded half of the timeout, every voter answers in time, and the lease guard (the process
+ * that suspends PostgreSQL when the lease ends) needs at most 1/`GUARD_SHARE` of the timeout. Packet loss or a busy
+ * host can rule it out later, and the primary then returns to the default.
  */
 export class Evidence {
   #intervalMs = 0
   #since: Instant = LONG_AGO
-  #reported = new Silences()
-  #recent = new Silences()
+  #silencesOfDay = new Silences()
+  #recentSilences = new Silences()
   readonly #roundTrips = new Map<string, Silences>()
   /** How long the guard takes to suspend a server, or why that is unknown. */
   guard: number | string = 'it has not run yet'
@@ -34,12 +35,12 @@ export class Evidence {
     if (intervalMs === this.#intervalMs) return
     this.#intervalMs = intervalMs
     this.#since = now
-    this.#reported = new Silences(REPORTED_MS)
-    this.#recent = new Silences(RECENT_MINUTES * 60_000)
+    this.#silencesOfDay = new Silences(REPORTED_MS)
+    this.#recentSilences = new Silences(RECENT_MINUTES * 60_000)
   }
 
   readonly noteSilence: NoteSilence = (from, to) => {
-    if (from >= this.#since) for (const record of [this.#reported, this.#recent]) record.note(from, to)
+    if (from >= this.#since) for (const record of [this.#silencesOfDay, this.#recentSilences]) record.note(from, to)
   }
 
   /** @returns the voter's longest recent round trip. The timeout recommended to the user is based on it, because round trips vary. */
@@ -55,10 +56,15 @@ export class Evidence {
   }
 
   summary(now: Instant): SilenceSummary {
-    return this.#reported.summary(now)
+    return this.#silencesOfDay.summary(now)
   }
 
-  /** Why the epoch must not change to this short timeout, or keep it; `null`: it may. */
+  /**
+   * Returns why the primary must not change to this short timeout, or keep it; `null`: it may.
+   * @param epoch the current peer lease. `namedMs` is the timeout that its heartbeats announce, and `silentFor` lists
+   * the voters that have not answered for that long.
+   * @param armedMs for how long the primary has held that lease
+   */
   obstacle(
     timeoutMs: number,
     epoch: { readonly namedMs: number; silentFor(ms: number): readonly string[] },
@@ -66,7 +72,7 @@ export class Evidence {
     now: Instant,
   ): string | null {
     const { intervalMs, roundTripMs, silenceMs } = peerTiming(timeoutMs)
-    const silence = this.#recent.summary(now).longest[0]?.ms ?? 0
+    const silence = this.#recentSilences.summary(now).longest[0]?.ms ?? 0
     const { guard } = this
     const guardMs = typeof guard === 'number' ? guard : 0
     const findings: string[] = []
@@ -80,10 +86,10 @@ export class Evidence {
       const neededMs = Math.max(smallestSafeTimeoutMs(silence) ?? Number.POSITIVE_INFINITY, guardMs * GUARD_SHARE)
       return `${findings.join(', and ')}; ${timeoutAdvice(neededMs)}`
     }
-    const isTrial = epoch.namedMs !== timeoutMs
-    if (isTrial && armedMs < TRIAL_MS)
+    const isChanging = epoch.namedMs !== timeoutMs
+    if (isChanging && armedMs < TRIAL_MS)
       return `the silences between heartbeats are being measured, for ${TRIAL_MS / 1000} s`
-    if (isTrial && epoch.silentFor(intervalMs + roundTripMs).length > 0)
+    if (isChanging && epoch.silentFor(intervalMs + roundTripMs).length > 0)
       return `the round trip to a voter exceeds the ${roundTripMs} ms that fast_failover_timeout ${timeoutMs / 1000} allows`
     return typeof guard === 'string' ? `the lease guard cannot be timed: ${guard}` : null
   }

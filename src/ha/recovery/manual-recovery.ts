@@ -51,16 +51,16 @@ export async function releaseLockForManualRecovery(
 export async function awaitRestoresEnded(
   c: StoreReader & Pick<Cycle, 'view' | 'settings' | 'signal' | 'log'>,
 ): Promise<void> {
-  const member = restoringBeside(c.name, c.view)
+  const member = otherMemberInRecovery(c.name, c.view)
   // In a pause the other member's agent leaves the recovery alone, and the DBA has asked for this promotion.
   if (member === undefined || c.settings.paused) return
   c.log.warning(`The promotion waits until ${member} has ended its recovery by hand, which could open a second primary`)
   const limitMs = insideCycleMs(c, c.settings.retryTimeoutMs)
   await awaitInDcs(c, { limitMs, events: ['members'] }, c.signal, async () => {
     const read = await inStore(c, (budget) => c.dcs.load(budget))
-    return read.kind !== 'done' || restoringBeside(c.name, read.value) === undefined
+    return read.kind !== 'done' || otherMemberInRecovery(c.name, read.value) === undefined
   })
 }
 
-const restoringBeside = (self: string, { members }: ClusterView): string | undefined =>
+const otherMemberInRecovery = (self: string, { members }: ClusterView): string | undefined =>
   members.find(({ name, data }) => name !== self && data.problems.some(({ code }) => code === 'manual_recovery'))?.name

@@ -12,7 +12,10 @@ type StartScope = Pick<Cycle, 'view' | 'memory' | 'clock' | 'signal' | 'postgres
 const USUAL_START_MS = 2000
 const CHECK_EVERY_MS = 5000
 
-/** Ends the long action that waits for the start, so that the next cycle can make the standby follow. */
+/**
+ * If a starting standby needs another upstream, or is on another timeline than its leader, this ends the long action
+ * that waits for the start. The next cycle can then make the standby follow.
+ */
 export async function endWaitToFollow(
   c: StartScope & Pick<Cycle, 'name' | 'settings' | 'identity' | 'actions' | 'alarm' | 'configuration' | 'lifecycle'>,
 ): Promise<void> {

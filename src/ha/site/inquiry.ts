@@ -45,7 +45,7 @@ const clearanceMs = ({ loopWaitMs }: Scope['settings']): number => loopWaitMs + 
 /** Why a member must neither start nor lead. */
 export type Closure = Extract<ReturnVerdict, { readonly reason: string }>
 
-function change(memory: Known, inquiry: Partial<Inquiry>, rest: Partial<Partner> = {}): void {
+function updateInquiry(memory: Known, inquiry: Partial<Inquiry>, rest: Partial<Partner> = {}): void {
   changePartner(memory, { ...rest, inquiry: { ...memory.partner.inquiry, ...inquiry } })
 }
 
@@ -54,13 +54,17 @@ function change(memory: Known, inquiry: Partial<Inquiry>, rest: Partial<Partner>
  * promoted in the meantime.
  */
 export function endRound({ memory }: { readonly memory: Known }): void {
-  if (memory.partner.inquiry.round) change(memory, { round: null })
+  if (memory.partner.inquiry.round) updateInquiry(memory, { round: null })
 }
 
-/** Without the DCS a member cannot see whether its site has a primary. So an outage that outlasts the clearance is no ordinary failover. */
+/**
+ * In an ordinary failover, which lasts until `inServiceUntil`, a member leads without waiting for the partner. But
+ * without the DCS it cannot see whether its site has a primary, so that period is cut to the end of the clearance.
+ */
 export function endOrdinaryFailover({ memory }: { readonly memory: Known }): void {
   const { inServiceUntil, clearedUntil } = memory.partner
-  if (clearedUntil !== null && clearedUntil < inServiceUntil) change(memory, {}, { inServiceUntil: clearedUntil })
+  if (clearedUntil !== null && clearedUntil < inServiceUntil)
+    updateInquiry(memory, {}, { inServiceUntil: clearedUntil })
 }
 
 /**
@@ -68,7 +72,7 @@ export function endOrdinaryFailover({ memory }: { readonly memory: Known }): voi
  * partner's role.
  */
 export function endInquiry({ memory, problems }: Pick<Cycle, 'memory' | 'problems'>): void {
-  change(memory, NO_INQUIRY, { doubtUntil: LONG_AGO, record: null })
+  updateInquiry(memory, NO_INQUIRY, { doubtUntil: LONG_AGO, record: null })
   for (const code of ['site_replaced', 'site_held', 'partner_in_doubt'] as const) problems.report(code, null)
 }
 
@@ -76,7 +80,7 @@ export function endInquiry({ memory, problems }: Pick<Cycle, 'memory' | 'problem
 export async function examineReturn(c: Scope): Promise<Closure | null> {
   const { memory, settings, view, clock } = c
   if (clock.now() > memory.partner.doubtUntil) c.problems.report('partner_in_doubt', null)
-  // An agent that was frozen has answers, or timeouts, from before that.
+  // If the agent was frozen during a round, its answers and timeouts are outdated, so the round is discarded.
   if (clock.now() > (memory.partner.inquiry.round?.outdatedAt ?? Infinity)) endRound(c)
   // Only the configuration in the DCS counts. The copy cached in the data directory does not, because a clone made for testing inherits it.
   const document = view.config?.document ?? {}
@@ -95,12 +99,13 @@ export async function examineReturn(c: Scope): Promise<Closure | null> {
       now: clock.now(),
     })
   const first = judge(null)
-  const verdict = first.kind === 'ask' ? judge(await ask(c, servers)) : first
+  const verdict = first.kind === 'ask' ? judge(await askMembersAndPartner(c, servers)) : first
   rememberVerdict(c, verdict, partner !== null)
-  report(c, verdict)
+  reportVerdict(c, verdict)
   const isOpen = verdict.kind === 'open'
   if (partner && isOpen && runsPrimary(c) && holdsLock(c)) watchPartner(c, servers)
-  // Another member is the primary now, or the DBA may have stopped this one in order to promote the partner.
+  // The record of the partner is kept only by the primary. It ends when another member is the primary, or in a pause,
+  // where the DBA may have stopped this server in order to promote the partner.
   else if (!partner || ((isOpen || settings.paused) && !runsPrimary(c))) endWatch(c)
   return 'reason' in verdict ? verdict : null
 }
@@ -124,11 +129,11 @@ function othersReporting(c: Pick<Scope, 'name' | 'view'>, wanted: ProblemCode): 
  * Asks the other members and the partner at the same time.
  * @returns whether another member is a primary
  */
-async function ask(c: Scope, servers: readonly ServerAddress[]): Promise<boolean> {
+async function askMembersAndPartner(c: Scope, servers: readonly ServerAddress[]): Promise<boolean> {
   const { memory } = c
-  const [witness] = othersReporting(c, 'site_replaced')
-  if (witness !== undefined && memory.partner.inquiry.hearsay === null)
-    change(memory, { hearsay: `${witness} has seen that the partner site was promoted` })
+  const [reporter] = othersReporting(c, 'site_replaced')
+  if (reporter !== undefined && memory.partner.inquiry.hearsay === null)
+    updateInquiry(memory, { hearsay: `${reporter} has seen that the partner site was promoted` })
   const isDue = (): boolean => newsIn(memory.partner).proof === null && memory.partner.inquiry.round === null
   let answered = isDue() ? beginRound(c, servers) : null
   if (await askOwnSite(c)) return true
@@ -152,7 +157,8 @@ async function askOwnSite(c: Scope): Promise<boolean> {
   const recordOf = (peer: PeerStatus): Partner['record'] => peer.partnerRecord ?? null
   const isOpen = (peer: PeerStatus): boolean =>
     peer.kind === 'reachable' && !peer.inRecovery && view.members.some(({ name }) => name === peer.name)
-  // A cleared member may be in an election, which must not wait for lost members in each cycle.
+  // A member with a clearance may be in an election, which must not wait for lost members in each cycle. So it asks
+  // only the primary that the DCS lists, unless it has to confirm a record that it fetched earlier.
   const hasClearance = isCleared(memory.partner, c.clock.now())
   const own = offeredRecord(memory)
   const needsRecord = !isCurrent(own) && (!hasClearance || isCurrent(memory.partner.record))
@@ -167,17 +173,18 @@ async function askOwnSite(c: Scope): Promise<boolean> {
   const answers = await askMembersUntil(
     c,
     asked.filter(({ name }) => name !== c.name),
-    (said) => said.some((peer) => isOpen(peer) || (hasClearance && needsRecord && isCurrent(recordOf(peer)))),
+    (answersSoFar) =>
+      answersSoFar.some((peer) => isOpen(peer) || (hasClearance && needsRecord && isCurrent(recordOf(peer)))),
   )
   const records = [own, ...answers.map(recordOf)]
-  change(memory, {}, { record: records.find(isCurrent) ?? records.find((one) => one === 'damaged') ?? null })
+  updateInquiry(memory, {}, { record: records.find(isCurrent) ?? records.find((one) => one === 'damaged') ?? null })
   return answers.some(isOpen)
 }
 
 async function beginRound(c: Scope, servers: readonly ServerAddress[]): Promise<void> {
   const { memory } = c
   const round = { isDone: false, outdatedAt: later(c.clock.now(), clearanceMs(c.settings) + c.settings.retryTimeoutMs) }
-  change(memory, { round })
+  updateInquiry(memory, { round })
   const logFailure = (address: string, reason: string): void =>
     c.log.info(`The partner site does not answer at ${address}: ${reason}`)
   const found = await askPartner(c, servers, logFailure).catch((error: unknown) => {
@@ -190,12 +197,12 @@ async function beginRound(c: Scope, servers: readonly ServerAddress[]): Promise<
   if (inquiry.round !== round || c.signal.aborted) return
   const before = ({ address }: Finding): Finding | undefined => inquiry.findings.find((one) => one.address === address)
   const findings = found.map((one) => latestOf(before(one), one))
-  change(memory, { round: { ...round, isDone: true }, findings })
+  updateInquiry(memory, { round: { ...round, isDone: true }, findings })
 }
 
 /**
- * A verdict with a `reason` ends the clearance. Any other, except `still cleared`, ends the inquiry, and all but `open for now` begin a new
- * clearance.
+ * Updates the memory after a verdict. One that keeps the site closed (it has a `reason`) ends the clearance. `still
+ * cleared` changes nothing. The others discard the findings, and all but `open for now` begin a new clearance.
  */
 function rememberVerdict(
   { memory, clock, settings, postgres }: Scope,
@@ -205,17 +212,21 @@ function rememberVerdict(
   const { round, hasAsked, findings, patientUntil } = memory.partner.inquiry
   if (verdict.kind === 'still cleared') return
   if ('reason' in verdict) {
-    const judged = round?.isDone ? { round: null } : {}
+    const roundReset = round?.isDone ? { round: null } : {}
     const until = verdict.kind === 'slow' ? verdict.until : verdict.kind === 'held' ? null : patientUntil
-    const barred = { clearedUntil: null, wasDown: memory.partner.wasDown || !postgres.isAlive() }
-    return change(memory, { ...judged, patientUntil: until, hasAsked: hasAsked || verdict.kind === 'closed' }, barred)
+    const withoutClearance = { clearedUntil: null, wasDown: memory.partner.wasDown || !postgres.isAlive() }
+    return updateInquiry(
+      memory,
+      { ...roundReset, patientUntil: until, hasAsked: hasAsked || verdict.kind === 'closed' },
+      withoutClearance,
+    )
   }
   const now = clock.now()
   // A partner that stays slow is awaited only once, or a member whose start outlasts its clearance would never lead.
-  const patience = verdict.kind === 'cleared' && findings.some(isAwaited) ? { patientUntil } : {}
-  change(
+  const keptSlowDeadline = verdict.kind === 'cleared' && findings.some(isAwaited) ? { patientUntil } : {}
+  updateInquiry(
     memory,
-    { ...NO_INQUIRY, ...patience, hasAsked: hasPartner && verdict.kind === 'open for now' },
+    { ...NO_INQUIRY, ...keptSlowDeadline, hasAsked: hasPartner && verdict.kind === 'open for now' },
     {
       wasDown: false,
       clearedUntil: verdict.kind === 'open for now' ? null : later(now, clearanceMs(settings)),
@@ -229,7 +240,7 @@ function rememberVerdict(
  * Reports the verdict as a problem, unless the member only waits for an answer. Only a proven promotion is reported as `site_replaced`, because
  * the other members take that problem as proof.
  */
-function report({ problems, log, memory }: Scope, verdict: ReturnVerdict): void {
+function reportVerdict({ problems, log, memory }: Scope, verdict: ReturnVerdict): void {
   const { record } = memory.partner
   const why =
     record === null

@@ -13,8 +13,9 @@ import type { Finding } from '../state/partner.ts'
 import { isAnswer } from './partner-finding.ts'
 
 /**
- * What the primary has seen: the last timeline switch of each promoted or suspect primary (`promotions`) and standby (`forks`), and the servers'
- * `errors`. A mark is the text that identifies one timeline switch.
+ * What the primary has seen: the last timeline switch of each promoted or suspect primary (`promotions`) and standby
+ * (`forks`), and the servers' `errors`. A mark is the text that identifies one timeline switch. A finding's `lineage`
+ * has the marks of that server's history, oldest first.
  */
 export type Signs = Omit<PartnerRecord, 'timeline'>
 export const NO_SIGNS: Signs = { promotions: [], forks: [], errors: [] }
@@ -22,7 +23,7 @@ export const NO_SIGNS: Signs = { promotions: [], forks: [], errors: [] }
 const isError = ({ kind, lineage }: Finding): boolean => kind === 'failing' || (kind === 'suspect' && !lineage)
 
 /** Names and numbers are left out, because an error may name the member that asks, or count connections. */
-const errorOf = ({ address, text }: Finding): string =>
+const errorFingerprint = ({ address, text }: Finding): string =>
   `${address} ${text.replace(/"[^"]*"|\d+/g, '')}`.slice(0, RECORD_TEXT_MAX)
 
 /** Adds one round of answers. Silence erases nothing, because a server that fails is often silent in between. */
@@ -38,25 +39,28 @@ export function signsAfter(before: Signs, found: readonly Finding[]): Signs {
   return {
     promotions: merged(before.promotions.filter(stillHolds), lastMarks(true)),
     forks: merged(before.forks.filter(stillHolds), lastMarks(false)),
-    errors: merged(before.errors.filter(stillFails), found.filter(isError).map(errorOf)),
+    errors: merged(before.errors.filter(stillFails), found.filter(isError).map(errorFingerprint)),
   }
 }
 
-function isOld(finding: Finding, { promotions, forks, errors }: Signs): boolean {
+function isAlreadyKnown(finding: Finding, { promotions, forks, errors }: Signs): boolean {
   const { kind, lineage } = finding
   if (lineage)
     return (
       lineage.marks.some((mark) => promotions.includes(mark)) ||
       (!lineage.isPrimary && forks.includes(lineage.marks.at(-1) ?? ''))
     )
-  if (isError(finding)) return promotions.length > 0 || errors.includes(errorOf(finding))
+  if (isError(finding)) return promotions.length > 0 || errors.includes(errorFingerprint(finding))
   return kind === 'slow' && promotions.length > 0
 }
 
-/** Turns each finding that was already known into one that lets the site open, with the problem `partner_in_doubt`. */
+/**
+ * Returns all findings, with each that was already known downgraded to the kind `primary` or `any role`. Those kinds
+ * let the site open, with the problem `partner_in_doubt`.
+ */
 export function newsAmong(findings: readonly Finding[], known: Signs): readonly Finding[] {
   return findings.map((one) => {
-    if (!isOld(one, known)) return one
+    if (!isAlreadyKnown(one, known)) return one
     const kind = one.lineage?.isPrimary ? 'primary' : 'any role'
     return { address: one.address, kind, text: `${one.text}, which is no news since the outage of the DCS began` }
   })

@@ -5,7 +5,7 @@
  * Invariants:
  * - Only a primary shows that a site is in service. A standby, a witness or a leader key can outlive the loss of its site.
  * - A member that has just seen its site in service does not ask the partner. So an ordinary failover neither waits for the partner, nor is it
- *   stopped by a drill there. If the failover takes longer, the member asks beside it until the site has a primary.
+ *   stopped by a drill there. If the failover takes longer, the member asks in the background until the site has a primary.
  * - A member waits for the partner's answer only if it has not been watching, as after its own start or an outage of the DCS.
  * - A partner that cannot be reached is no reason to close this site. A partner whose PostgreSQL sends any error counts as reached.
  * - If the last primary's agent has outlasted an outage of the DCS, it has a record of what it had seen of the partner (watch.ts). Only findings that
@@ -24,6 +24,11 @@ const [SLOW_PARTNER_MS] = WAITS['slow partner'].limit
 /** An ordinary failover ends within this time after the last cycle that has seen the primary with the lock. */
 export const ordinaryFailoverMs = ({ ttlMs, loopWaitMs }: ClusterSettings): number => ttlMs + loopWaitMs
 
+/**
+ * `inServiceUntil`: until then the site counts as in service, because this member has seen its primary. `clearedUntil`:
+ * until then the partner's last answers let this member lead. `inquiry`: the questions to the partner's servers, with
+ * one `Finding` for each. `record`: what the site's last primary knew of the partner.
+ */
 export interface ReturnFacts extends Pick<Partner, 'inServiceUntil' | 'clearedUntil' | 'inquiry' | 'record'> {
   readonly hasPartner: boolean
   readonly isPaused: boolean
@@ -52,25 +57,27 @@ export type ReturnVerdict =
    * member still waits for answers.
    */
   | { readonly kind: 'closed' | 'held' | 'asking'; readonly reason: string }
+  /** A server of the partner is slow or fails, so the member asks again, at most until `until`. */
   | { readonly kind: 'slow'; readonly reason: string; readonly until: Instant }
 
-const inWords = ({ address, text }: Finding): string => `${address} ${text}`
+const findingText = ({ address, text }: Finding): string => `${address} ${text}`
 
 function proofAmong(findings: readonly Finding[]): string | null {
   const promoted = findings.find(({ kind }) => kind === 'promoted')
-  return promoted ? `its partner ${inWords(promoted)}` : null
+  return promoted ? `its partner ${findingText(promoted)}` : null
 }
 
 /**
- * Returns why the partner may have been promoted. If its primary has answered and shows no takeover, its other servers do not matter. A failing
- * server is only awaited if the history of another shows no takeover, because one broken standby there must not keep this site down.
+ * Returns why the partner may have been promoted. If its primary has answered and shows no takeover, its other servers
+ * do not matter. A server that fails with an error is a reason too, unless another server's timeline history shows no
+ * takeover (`isHarmless`): one broken standby there must not keep this site down.
  */
 function suspicionIn(findings: readonly Finding[]): string | null {
   const failing = findings.some(({ isHarmless }) => isHarmless)
     ? undefined
     : findings.find(({ kind }) => kind === 'failing')
   const suspect = findings.find(({ kind }) => kind === 'suspect') ?? failing
-  return suspect && !findings.some(({ kind }) => kind === 'primary') ? `its partner ${inWords(suspect)}` : null
+  return suspect && !findings.some(({ kind }) => kind === 'primary') ? `its partner ${findingText(suspect)}` : null
 }
 
 /** Why these findings would keep a site closed that has no record of its partner, or `null` if they would not. */
@@ -78,6 +85,7 @@ export function whyClosedBy(findings: readonly Finding[]): string | null {
   return proofAmong(findings) ?? suspicionIn(findings)
 }
 
+/** The findings that are not in the record, and the proof or suspicion of a promotion that follows from them. */
 interface News {
   readonly findings: readonly Finding[]
   readonly proof: string | null
@@ -100,7 +108,8 @@ export function isCleared({ clearedUntil }: Pick<Partner, 'clearedUntil'>, now: 
 export function judgeReturn(f: ReturnFacts): ReturnVerdict {
   const news = newsIn(f)
   const isSuspected = (news.proof ?? news.suspicion) !== null
-  // A primary in a closed site was started by hand. Only in a pause is a running server the DBA's decision.
+  // A running primary goes on, unless it was never cleared to lead and the partner may have been promoted. Such a
+  // primary was started by hand, which the agent respects only in a pause.
   if (f.isPrimary && (f.isPaused || f.clearedUntil !== null || !isSuspected)) return { kind: 'open' }
   if (f.isAlive && !f.hasPartner) return { kind: 'open' }
   if (f.now < f.inServiceUntil) return { kind: f.isPrimaryListed ? 'open' : 'cleared' }
@@ -110,29 +119,30 @@ export function judgeReturn(f: ReturnFacts): ReturnVerdict {
 
 function judgeAnswers(f: ReturnFacts, { findings, proof, suspicion }: News): ReturnVerdict {
   const { round, hasAsked } = f.inquiry
-  const open = f.isPaused ? 'open for now' : 'cleared'
+  const openKind = f.isPaused ? 'open for now' : 'cleared'
   // A pause can last for days, and the agent starts nothing in it. So the partner is asked only once, and again when the cluster is resumed.
-  if (f.isPaused && hasAsked && suspicion === null) return proof ? { kind: 'closed', reason: proof } : { kind: open }
+  if (f.isPaused && hasAsked && suspicion === null)
+    return proof ? { kind: 'closed', reason: proof } : { kind: openKind }
   if (f.isSiteOpen === null) return { kind: 'ask' }
   if (f.isSiteOpen) return { kind: 'open' }
   if (proof !== null) return { kind: 'closed', reason: proof }
   if (suspicion !== null) return { kind: 'held', reason: suspicion }
-  const hasClearance = isCleared(f, f.now)
-  if (hasClearance && !round?.isDone) return { kind: 'still cleared' }
-  const wait = f.isPaused || hasClearance ? null : waitForSlowServer(f, findings)
+  const mayStillLead = isCleared(f, f.now)
+  if (mayStillLead && !round?.isDone) return { kind: 'still cleared' }
+  const wait = f.isPaused || mayStillLead ? null : waitForSlowServer(f, findings)
   if (wait) return wait
   if (!round?.isDone) return { kind: 'asking', reason: 'the agent asks whether the partner site was promoted' }
   // This member does not report `site_held` itself, or two such members would keep each other down for ever.
   if (f.heldMember !== null && !f.isPaused && !findings.some(isAnswer))
     return { kind: 'asking', reason: `the partner site does not answer, and ${f.heldMember} suspects its promotion` }
-  const [doubt] = (f.isPaused ? DOUBTS : [...DOUBTS, 'failing', 'slow']).flatMap((kind) =>
+  const [doubt] = (f.isPaused ? DOUBTFUL_KINDS : [...DOUBTFUL_KINDS, 'failing', 'slow']).flatMap((kind) =>
     findings.filter((one) => one.kind === kind),
   )
-  return { kind: open, ...(doubt && { doubt: inWords(doubt) }) }
+  return { kind: openKind, ...(doubt && { doubt: findingText(doubt) }) }
 }
 
 /** With these findings the site opens, but reports `partner_in_doubt`. The gravest comes first. */
-const DOUBTS: readonly Finding['kind'][] = ['primary', 'any role']
+const DOUBTFUL_KINDS: readonly Finding['kind'][] = ['primary', 'any role']
 
 export const isAwaited = ({ kind }: Finding): boolean => kind === 'slow' || kind === 'failing'
 
@@ -141,6 +151,6 @@ function waitForSlowServer({ inquiry, now }: ReturnFacts, findings: readonly Fin
   const until = inquiry.patientUntil ?? later(now, SLOW_PARTNER_MS)
   const leftMs = elapsedMs(now, until)
   if (!slow || leftMs <= 0) return null
-  const reason = `its partner ${inWords(slow)}; the agent asks again for ${Math.ceil(leftMs / 1000)} s`
+  const reason = `its partner ${findingText(slow)}; the agent asks again for ${Math.ceil(leftMs / 1000)} s`
   return { kind: 'slow', reason, until }
 }

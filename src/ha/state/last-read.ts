@@ -19,6 +19,7 @@ export interface LastRead {
   readonly timing: Timing
   /** A pause has ended, and no cycle has handled that yet. */
   readonly isResumed: boolean
+  /** Whether the keys of the DCS can be taken as current. */
   readonly trust: DcsTrust
   readonly doubt: ReadDoubt
 }

@@ -20,14 +20,14 @@ const RESAMPLE_MS = 800
 /** Samples the standbys' positions once per cycle. The choice of synchronous standbys reads the verdict from memory. */
 export async function watchStandbys(c: SyncScope & Pick<Cycle, 'alarm' | 'fastFailover'>): Promise<void> {
   const { memory, settings, clock } = c
-  const seen = await observation(c)
-  if (!seen || seen.inRecovery) return
+  const observed = await observation(c)
+  if (!observed || observed.inRecovery) return
   const before = memory.sync.progress
-  const standbys = standbySamples(c, seen)
+  const standbys = standbySamples(c, observed)
   const lostVoters = c.fastFailover?.lostVoters() ?? []
   const progress = judgeStandbys(before, {
     now: clock.now(),
-    primaryLsn: seen.primaryLsn,
+    primaryLsn: observed.primaryLsn,
     standbys,
     members: c.view.members.map(({ name }) => name),
     lostVoters,
@@ -36,18 +36,23 @@ export async function watchStandbys(c: SyncScope & Pick<Cycle, 'alarm' | 'fastFa
   })
   noteSync(memory, { progress })
   reportChanges(c, before, progress)
-  const suspectedMs = standbys.flatMap(({ name, isListed }) => {
+  // A standby is suspect if `synchronous_standby_names` lists it, and it has confirmed nothing for more than one
+  // sample.
+  const stalledForMs = standbys.flatMap(({ name, isListed }) => {
     const { waiting, condition } = progress.standbys.get(name) ?? {}
     const isSuspect = isListed && waiting && waiting.samples > 1 && condition?.kind !== 'removed'
     return isSuspect ? [elapsedMs(waiting.since, clock.now())] : []
   })
+  // `lostVoters` have stopped answering the heartbeats of fast failover, so they need not be awaited for
+  // `retry_timeout`.
   const mayBeLost = standbys.some(
     ({ name, isListed }) => isListed && lostVoters.includes(name) && !isStalled(conditionOf(progress, name)),
   )
-  if (suspectedMs.length === 0 && !mayBeLost) return
+  if (stalledForMs.length === 0 && !mayBeLost) return
   // Blocked clients write nothing more. New WAL shows whether the primary's disk and the other standbys still work.
   await c.sql.nudgeWal(c.signal)
-  const leftMs = mayBeLost ? 0 : settings.retryTimeoutMs - Math.max(...suspectedMs)
+  const leftMs = mayBeLost ? 0 : settings.retryTimeoutMs - Math.max(...stalledForMs)
+  // An extra cycle runs when the standby is due for replacement, unless that was two `loop_wait` ago or more.
   if (leftMs > -2 * settings.loopWaitMs) c.alarm.set(later(clock.now(), Math.max(leftMs, RESAMPLE_MS)))
 }
 

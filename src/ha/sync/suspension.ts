@@ -6,8 +6,9 @@ const SUSPENDED =
   'commits have only one copy: a restore, an upgrade or a recovery has suspended synchronous_mode_strict until a standby streams. Replace lost hosts with matriarchctl member replace'
 
 /**
- * After a disaster recovery strict mode is suspended, so the leader commits without a standby. It resumes strict mode as soon as a standby
- * has all its commits.
+ * After a restore, an upgrade or a disaster recovery, `synchronous_mode_strict` is suspended, so that the leader can
+ * commit before it has a standby. The leader reports that as a problem, and resumes strict mode as soon as the `sync`
+ * key names a standby.
  */
 export async function resumeStrictMode(
   c: Pick<Cycle, 'name' | 'view' | 'memory' | 'clock' | 'dcs' | 'problems' | 'log' | 'signal'>,

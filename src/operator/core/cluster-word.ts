@@ -22,7 +22,10 @@ export interface WordFacts {
   readonly previous: JsonObject
   readonly generation: number
   readonly hasFailed: boolean
-  /** `step` means that the operator acts now, and `null` that the cluster matches its manifest. */
+  /**
+   * `step` means that the operator acts now, and `null` that the cluster matches its manifest. A `Wait` says what the
+   * operator waits for, such as a pod, and for how long at most (`limitMs`).
+   */
   readonly activity: Wait | 'step' | null
   /** Clients do not get what the manifest describes, and no major upgrade explains that. */
   readonly isDown: boolean
@@ -44,13 +47,14 @@ export interface JudgedWord {
   readonly stalledSince: string | null
   /** Since when a pod or the writes have been missing for a reason other than a change, such as a drain. */
   readonly disruptedSince: string | null
+  /** The wait since `stalledSince` has exceeded its limit. */
   readonly isOverdue: boolean
 }
 
 /** A pod that was evicted or deleted gets this long to work again. An autoscaler may first have to start a node for it. */
-const RETURN_MS = 300_000
+const POD_RETURN_MS = 300_000
 /** After the switchover of a drain, the Service has to follow, and the new leader may have to choose another synchronous standby. */
-const SETTLE_MS = 20_000
+const SWITCHOVER_SETTLE_MS = 20_000
 
 /**
  * A missing member or an outage that follows a change of the manifest or a step of a rolling update is `Updating` until its deadline, and then
@@ -63,11 +67,11 @@ export function judgeWord(facts: WordFacts, nowIso: string): JudgedWord {
   if (isNew(previous)) return creationWord(facts, nowIso)
   // The timer of an outage has run since the old server stopped. So an outage gets the limit `START_MS`, even if what the operator now waits
   // for has a shorter limit, unless the new pod has crashed.
-  const patienceMs = isDown && !wait?.hasCrashed ? START_MS : (wait?.patienceMs ?? null)
+  const limitMs = isDown && !wait?.hasCrashed ? START_MS : (wait?.patienceMs ?? null)
   // Each step, such as the replacement of a pod after a revert, restarts the timer.
-  const stalledSince = patienceMs === null || activity === 'step' ? null : textAt(previous, 'stalledSince') || nowIso
+  const stalledSince = limitMs === null || activity === 'step' ? null : textAt(previous, 'stalledSince') || nowIso
   const msSince = (iso: string | null): number => Date.parse(nowIso) - Date.parse(iso ?? nowIso)
-  const isOverdue = msSince(stalledSince) >= (patienceMs ?? Number.POSITIVE_INFINITY)
+  const isOverdue = msSince(stalledSince) >= (limitMs ?? Number.POSITIVE_INFINITY)
   const lacksMembers = activity !== 'step' && (isDown || wait?.isForPods === true)
   if (!lacksMembers || followsChange(facts)) {
     const word = hasFailed || isOverdue ? 'UpdateFailed' : activity === null && !isDown ? 'Running' : 'Updating'
@@ -98,10 +102,16 @@ function disruptionWord(facts: WordFacts, lastedMs: number, keepsCrashing: boole
   if (reportsSyncFailed === 'never') return hasFailed ? 'UpdateFailed' : 'Updating'
   const word = textAt(previous, 'PostgresClusterStatus')
   if (reportsSyncFailed === 'immediately' || word === 'SyncFailed' || hasFailed || keepsCrashing) return 'SyncFailed'
-  const isRoutine = isDown ? hasLeader && word === 'Updating' && lastedMs < SETTLE_MS : lastedMs < RETURN_MS
+  const isRoutine = isDown
+    ? hasLeader && word === 'Updating' && lastedMs < SWITCHOVER_SETTLE_MS
+    : lastedMs < POD_RETURN_MS
   return isRoutine ? 'Updating' : 'SyncFailed'
 }
 
+/**
+ * Whether the missing member or outage comes from a change of the manifest, the operator's own work or a requested
+ * switchover.
+ */
 function followsChange({ previous, generation, isDisrupted, isHandingOver }: WordFacts): boolean {
   const word = textAt(previous, 'PostgresClusterStatus')
   if (isDisrupted || word === 'SyncFailed' || previous['disruptedSince']) return false

@@ -1,4 +1,7 @@
-/** `ProblemFree` repeats the list of `matriarchctl status`, with its advice, except for what other conditions report. */
+/**
+ * Chooses and words the problems in a cluster's Kubernetes condition `ProblemFree`. That condition repeats the list of
+ * `matriarchctl status`, with its advice, except for what other conditions report.
+ */
 import { type MemberProblem, needsAction, PROBLEM_CODES } from '../../cluster/reports/member-problem.ts'
 import type { Json } from '../../cluster/text/json.ts'
 import { listAt, textAt, valueAt } from './fields.ts'
@@ -17,7 +20,7 @@ export interface ListedProblem {
 
 const DIVERGED = 'diverged_commits'
 /** These problems are left to the condition `FailoverReady`, which causes no Event. */
-const OF_FAILOVER = ['no_successor', 'no_redundancy']
+const FAILOVER_REASONS = ['no_successor', 'no_redundancy']
 
 const keyOf = (code: string, member: string): string => `${code} ${member}`
 
@@ -72,9 +75,10 @@ export function publishedProblems(
  * @param isChanging the operator is stopping and starting members, which `matriarchctl status` would report as faults
  */
 export function shownProblems(problems: readonly ListedProblem[], isChanging: boolean): readonly ListedProblem[] {
+  // A member's own problems and lost commits are shown even while the operator changes members.
   const isLasting = ({ code, reason }: ListedProblem): boolean =>
     reason === DIVERGED || PROBLEM_CODES.some((known) => known === code)
-  const kept = problems.filter((one) => !OF_FAILOVER.includes(one.reason) && (!isChanging || isLasting(one)))
+  const kept = problems.filter((one) => !FAILOVER_REASONS.includes(one.reason) && (!isChanging || isLasting(one)))
   return kept
     .filter(({ cause }) => !kept.some(({ code, member }) => keyOf(code, member) === cause))
     .toSorted((a, b) => Number(hasLostCommits(b)) - Number(hasLostCommits(a)))
@@ -82,10 +86,10 @@ export function shownProblems(problems: readonly ListedProblem[], isChanging: bo
 
 export const hasLostCommits = ({ reason }: ListedProblem): boolean => reason === DIVERGED
 
-/** Prints the problems in at most `most` characters. Advice is left out rather than cut, so that no command appears without its caveats. */
-export function problemsText(problems: readonly ListedProblem[], most: number): string {
+/** Prints the problems in at most `maxLength` characters. Advice is left out rather than cut, so that no command appears without its caveats. */
+export function problemsText(problems: readonly ListedProblem[], maxLength: number): string {
   const lines = problems.map(({ member, text }) => (member === '' ? text : `${member}: ${text}`))
-  let room = most - lines.join('; ').length
+  let room = maxLength - lines.join('; ').length
   const advised = lines.map((line, i) => {
     const { advice = '' } = problems[i] ?? {}
     if (advice === '' || advice.length + 2 > room) return line

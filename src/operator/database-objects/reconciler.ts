@@ -1,3 +1,6 @@
+// With a `Database` object, a team asks for a database and its users in an existing cluster. This file checks that the
+// cluster permits that, creates them on its primary, and reports the result in the object's status.
+
 import { isDeepStrictEqual } from 'node:util'
 import { errorText } from '../../cluster/text/error-text.ts'
 import type { JsonObject } from '../../cluster/text/json.ts'
@@ -32,8 +35,9 @@ const RECREATED: ClusterEvent = {
 const nowIso = (clock: Scope['clock']): string => new Date(clock.wallMs()).toISOString().replace(/\.\d+Z$/, 'Z')
 
 /**
- * Carries out one Database. It writes only to the primary and to the Database's own Secrets.
- * @param cluster the `postgresql` that it names, or `null` if there is none
+ * Reconciles one `Database`. It writes only to the primary and to that object's own Secrets. The result is `pending`
+ * for a cause that may pass, which a step signals by throwing `NotYet`, and `refused` for any other.
+ * @param cluster the `postgresql` object that it names, or `null` if there is none
  */
 export async function reconcileDatabase(
   scope: Scope,
@@ -57,12 +61,12 @@ export async function reconcileDatabase(
   if (['', 'Creating', 'CreateFailed'].includes(textAt(cluster, 'status', 'PostgresClusterStatus')))
     return pending(`${about} has not been created yet`)
   const primary = textAt(cluster, 'status', 'currentPrimary')
-  return carryOut({ ...scope, manifest }, request.value, primary, object).catch((error: unknown) =>
+  return provideOnPrimary({ ...scope, manifest }, request.value, primary, object).catch((error: unknown) =>
     error instanceof NotYet ? pending(error.message) : refused(errorText(error)),
   )
 }
 
-async function carryOut(
+async function provideOnPrimary(
   scope: Omit<ReconcileScope, 'recent'>,
   request: DatabaseRequest,
   primary: string,
@@ -83,12 +87,12 @@ async function carryOut(
     return pending(`the cluster ${manifest.namespace}/${manifest.name} has no primary`)
   const leader = { ip, hasOwnCertificate: hasOwnCertificate(pod, manifest.name) }
   const superuser = new Map([[settings.super_username, applied?.superuser ?? '']])
-  const keepSecrets = async (): Promise<ReadonlyMap<string, string>> => {
+  const ensureSecrets = async (): Promise<ReadonlyMap<string, string>> => {
     const passwords = new Map<string, string>()
     for (const secret of secrets) passwords.set(secret.user, await keepSecret(scope, request, secret))
     return passwords
   }
-  // The status lists Secrets only after the database has existed.
+  // Warns if the database had to be created a second time. The status lists Secrets only once it has existed.
   const onCreation = async (): Promise<void> => {
     if (listAt(object, 'status', 'secrets').length === 0) return
     log.warning(`Database ${request.namespace}/${request.name}: ${RECREATED.message}`)
@@ -96,7 +100,13 @@ async function carryOut(
     await api.create(eventObject(about, RECREATED, nowIso(clock)), budget)
   }
   const { changes, failures } = await withLeader(scope, leader, superuser, (access) =>
-    provideDatabase(access, { request, spec: manifest.spec, keepSecrets, onCreation, wasReady: isReady(object) }),
+    provideDatabase(access, {
+      request,
+      spec: manifest.spec,
+      keepSecrets: ensureSecrets,
+      onCreation,
+      wasReady: isReady(object),
+    }),
   )
   if (changes > 0) log.info(`Database ${request.namespace}/${request.name}: ${changes} changes`)
   const names = Object.fromEntries(secrets.map(({ user, reference }) => [user, reference.name]))

@@ -17,7 +17,9 @@ const FORBIDDEN = 403
 const OTHER_BUDGET = 'another budget may select the replicas'
 
 /**
- * Applies the cluster's disruption budgets.
+ * Applies the cluster's PodDisruptionBudgets, which keep a node drain from evicting the leader before a switchover. The
+ * standby gets one too, if the cluster's `Protection` asks for it. (`scope.budget` is unrelated: it is the deadline of
+ * this reconcile.)
  * @param pods the member pods as the API server has returned them
  */
 export async function keepBudgets(
@@ -34,15 +36,15 @@ export async function keepBudgets(
   if (obstacle !== null && obstacle !== OTHER_BUDGET) return { protects: wanted, failures: [...failures, obstacle] }
   const protects = obstacle === null ? wanted : 'leader'
   const budget = standbyBudget(manifest, settings)
-  const ofStandby = await (protects === 'leader and standby'
+  const standbyFailures = await (protects === 'leader and standby'
     ? applyObjects(scope, [budget])
     : deleteObjects(scope, [referenceOf(budget)]))
-  return { protects, failures: [...failures, ...ofStandby] }
+  return { protects, failures: [...failures, ...standbyFailures] }
 }
 
 /**
- * Lists the namespace's disruption budgets to see whether the standby may get one. There can be thousands, so a positive answer is cached for a
- * while, or until a drain begins.
+ * Lists the namespace's disruption budgets to see whether the standby may get one. There can be thousands, so
+ * `recent.unlessDone` remembers the answer `null` (it may) for a while, or until a drain begins.
  */
 function whyNoStandbyBudget(
   { api, recent, manifest, settings, budget }: ReconcileScope,

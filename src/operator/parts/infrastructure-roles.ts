@@ -1,3 +1,6 @@
+// Infrastructure roles are database roles that every cluster gets, such as one for monitoring. The operator's settings
+// name the Secrets that define them, and a ConfigMap of the same name may add their attributes.
+
 import { errorText } from '../../cluster/text/error-text.ts'
 import {
   type InfrastructureRole,
@@ -29,11 +32,11 @@ export async function addInfrastructureRoles(
     try {
       const secret = await readData({ api, namespace, budget }, 'Secret', name)
       if (Object.keys(secret).length === 0) throw new Error('it is missing or empty')
-      const described = Object.entries(await readData({ api, namespace, budget }, 'ConfigMap', name))
+      const roleDescriptions = Object.entries(await readData({ api, namespace, budget }, 'ConfigMap', name))
       const found = infrastructureRoles(
         source,
         secret,
-        Object.fromEntries(described.map(([role, text]) => [role, yamlValue(text)])),
+        Object.fromEntries(roleDescriptions.map(([role, text]) => [role, yamlValue(text)])),
       )
       if (typeof found === 'string') throw new Error(found)
       for (const role of found) {

@@ -1,3 +1,6 @@
+// A cluster keeps running while its manifest is invalid or cannot be applied. This is the reduced reconciliation for
+// that time, so that a mistake in the manifest blocks no node drain and fills no disk.
+
 import type { JsonObject } from '../../cluster/text/json.ts'
 import { parseBool } from '../../cluster/text/values.ts'
 import { inPlaceRecordOf, isOver } from '../../upgrade/core/in-place/record.ts'
@@ -24,7 +27,7 @@ import type { Report } from './report.ts'
 import { answerSwitchover } from './requested-switchover.ts'
 import { perform } from './step.ts'
 
-const BUDGET = { apiVersion: 'policy/v1', kind: 'PodDisruptionBudget' } as const
+const DISRUPTION_BUDGET = { apiVersion: 'policy/v1', kind: 'PodDisruptionBudget' } as const
 
 /**
  * Does what the members need even while their manifest cannot be applied: an up-to-date status, a switchover for a drain or on request, and volume
@@ -42,53 +45,59 @@ export async function serveRunningMembers(
   const manifest = { namespace, name, annotations }
   const secret = await api.get(secretReference(manifest, agentsSecret(name)), budget)
   // The Secret may have been deleted, and cannot be restored while the manifest is invalid.
-  const source =
+  const passwordSecret =
     secret.kind === 'absent' ? await api.get(secretReference(manifest, appliedSecret(name)), budget) : secret
-  if (source.kind !== 'done') return source.kind === 'absent'
+  if (passwordSecret.kind !== 'done') return passwordSecret.kind === 'absent'
   const pods = await api.list({ apiVersion: 'v1', kind: 'Pod' }, namespace, labelsOf(manifest, settings), budget)
   if (typeof pods === 'string') return false
   if (pods.items.length === 0) return true
-  const { agent = '', password = agent } = secretData(source.object)
-  const seen = await observe(
+  const { agent = '', password = agent } = secretData(passwordSecret.object)
+  const observed = await observe(
     { api, clock, manifest, settings, workingSince, budget },
     { pods: pods.items, revisions: null, password },
   )
-  if (await answerSwitchover(api, manifest, seen, budget)) return false
+  if (await answerSwitchover(api, manifest, observed, budget)) return false
   const windows = settings.enable_maintenance_windows
     ? readWindows(new FieldReader(mapAt(object, 'spec'), 'spec'), listOf(settings.maintenance_windows))
     : []
-  const isDue = isInWindow(windows, clock.wallMs())
-  if (seen.pods.length === 1 && settings.enable_pod_disruption_budget) {
-    const minAvailable = isEvictable({ ...seen, isInWindow: isDue }) ? 0 : 1
-    const reference = { ...BUDGET, namespace, name: leaderBudget(name, settings) }
+  const isWindowOpen = isInWindow(windows, clock.wallMs())
+  // The only pod has no successor, so its PodDisruptionBudget must be opened for a drain to evict it.
+  if (observed.pods.length === 1 && settings.enable_pod_disruption_budget) {
+    const minAvailable = isEvictable({ ...observed, isInWindow: isWindowOpen }) ? 0 : 1
+    const reference = { ...DISRUPTION_BUDGET, namespace, name: leaderBudget(name, settings) }
     const found = await api.get(reference, budget)
     const isOurs = found.kind === 'done' && isOwn({ manifest, settings }, found.object)
     if (isOurs) await api.merge(reference, { spec: { minAvailable } }, budget)
   }
-  const ofStandby = await api.get({ ...BUDGET, namespace, name: standbyBudgetName(name) }, budget)
+  const standbyBudget = await api.get({ ...DISRUPTION_BUDGET, namespace, name: standbyBudgetName(name) }, budget)
   const protects =
-    ofStandby.kind === 'done' ? 'leader and standby' : settings.enable_pod_disruption_budget ? 'leader' : 'nothing'
-  const step = stepOf(seen, isDue, protects)
-  const nodes = nodesCondition({ ...seen, isSynchronous: isSynchronous(seen), isInWindow: isDue, protects })
+    standbyBudget.kind === 'done' ? 'leader and standby' : settings.enable_pod_disruption_budget ? 'leader' : 'nothing'
+  const step = stepOf(observed, isWindowOpen, protects)
+  const nodes = nodesCondition({
+    ...observed,
+    isSynchronous: isSynchronous(observed),
+    isInWindow: isWindowOpen,
+    protects,
+  })
   await report.tell(
-    (previous, now) => membersStatus({ ...seen, step, nodes }, seen.pods.length, previous, now),
+    (previous, now) => membersStatus({ ...observed, step, nodes }, observed.pods.length, previous, now),
     stepEvent(step),
   )
-  const failure = await perform({ api, clock, manifest, budget }, step, seen)
+  const failure = await perform({ api, clock, manifest, budget }, step, observed)
   if (failure !== null) log.warning(`${namespace}/${name}: ${failure}`)
-  const isWatched = await growAsNeeded({ api, manifest, settings, recent, budget }, object, seen, report)
-  if (isWatched || writesRecheckMs(seen.verdict) !== null) return false
+  const hasAutoGrowingVolume = await growAsNeeded({ api, manifest, settings, recent, budget }, object, observed, report)
+  if (hasAutoGrowingVolume || writesRecheckMs(observed.verdict) !== null) return false
   return (
-    seen.members?.every(({ isHealthy }) => isHealthy) === true &&
-    !seen.pods.some(({ mustMove, node }) => mustMove || isNotReady(node))
+    observed.members?.every(({ isHealthy }) => isHealthy) === true &&
+    !observed.pods.some(({ mustMove, node }) => mustMove || isNotReady(node))
   )
 }
 
 /** Decides by the cluster's dynamic configuration, because the manifest may be invalid. */
-function stepOf(seen: Observation, isInWindow: boolean, protects: Protection): RolloutStep {
-  const { configuration, pods } = seen
+function stepOf(observed: Observation, isInWindow: boolean, protects: Protection): RolloutStep {
+  const { configuration, pods } = observed
   if (!configuration) return { kind: 'nothing' }
-  const step = drainStep({ ...seen, isSynchronous: isSynchronous(seen), isInWindow, protects })
+  const step = drainStep({ ...observed, isSynchronous: isSynchronous(observed), isInWindow, protects })
   const record = inPlaceRecordOf(configuration)
   return !record || isOver(record) || mayGoOn(step, record, pods.length) ? step : { kind: 'nothing' }
 }

@@ -22,21 +22,24 @@ const BODY_MAX = 1024 * 1024
 const TEAMS_MAX = 100
 const TOKEN_KEY = 'read-only-token-secret'
 
-/** The operator reads the members of each team from the Teams API and the `PostgresTeam` objects. */
+/**
+ * Finds the people who get a database role in a cluster. The Teams API, an HTTP service, lists the members of each
+ * team, and `PostgresTeam` objects add further teams and members.
+ */
 export class TeamDirectory {
   readonly #deps: Deps
   readonly #http: HttpClient
-  readonly #answers: Remembered<TeamAnswer>
-  readonly #mappings: Remembered<TeamMappings | string>
-  readonly #token: Remembered<string>
+  readonly #answers: ExpiringCache<TeamAnswer>
+  readonly #mappings: ExpiringCache<TeamMappings | string>
+  readonly #token: ExpiringCache<string>
 
   constructor(deps: Deps) {
     this.#deps = deps
     const options = { tls: () => loadTls(NO_TLS_FILES, 'full'), userAgent: `Matriarch-operator/${VERSION}` }
     this.#http = createHttpClient(options, deps.clock)
-    this.#answers = new Remembered(deps.clock)
-    this.#mappings = new Remembered(deps.clock)
-    this.#token = new Remembered(deps.clock)
+    this.#answers = new ExpiringCache(deps.clock)
+    this.#mappings = new ExpiringCache(deps.clock)
+    this.#token = new ExpiringCache(deps.clock)
   }
 
   /** The controller calls this when a `PostgresTeam` has changed. */
@@ -45,22 +48,27 @@ export class TeamDirectory {
     this.#answers.clear()
   }
 
-  /** @param owner the `teamId` of a cluster */
+  /**
+   * Returns the members of a cluster's teams. `gaps` has the reasons why that list may be incomplete.
+   * @param owner the `teamId` of a cluster
+   */
   async roster(owner: string): Promise<Roster> {
     const { settings } = this.#deps
-    const mappings = settings.enable_postgres_team_crd ? await this.#mappings.get('', () => this.#list()) : null
+    const mappings = settings.enable_postgres_team_crd
+      ? await this.#mappings.get('', () => this.#listPostgresTeams())
+      : null
     const known = mappings === null || typeof mappings === 'string' ? teamMappings([]) : mappings
     const all = teamsOf(owner, known, settings)
     const teams = all.slice(0, TEAMS_MAX)
     const asked = (settings.enable_teams_api ? teams : []).map(
-      async ({ name }) => [name, await this.#answers.get(name, () => this.#ask(name))] as const,
+      async ({ name }) => [name, await this.#answers.get(name, () => this.#askTeamsApi(name))] as const,
     )
     const { members, gaps } = rosterOf(teams, new Map(await Promise.all(asked)))
-    const own = [
+    const ownGaps = [
       ...(typeof mappings === 'string' ? [mappings] : []),
       ...(all.length > TEAMS_MAX ? [`the cluster has ${all.length} teams: expected at most ${TEAMS_MAX}`] : []),
     ]
-    return { members, gaps: [...own, ...gaps] }
+    return { members, gaps: [...ownGaps, ...gaps] }
   }
 
   /** A request has its own timeout and not that of one reconcile, because other clusters wait for the same answer. */
@@ -68,7 +76,7 @@ export class TeamDirectory {
     return budgetOf(this.#deps.clock, REQUEST_MS, new AbortController().signal)
   }
 
-  async #list(): Promise<TeamMappings | string> {
+  async #listPostgresTeams(): Promise<TeamMappings | string> {
     const { api, namespaces } = this.#deps
     const objects: JsonObject[] = []
     for (const listed of await Promise.all(namespaces.map((one) => api.list(POSTGRES_TEAM, one, {}, this.#budget())))) {
@@ -78,7 +86,7 @@ export class TeamDirectory {
     return teamMappings(objects)
   }
 
-  async #ask(team: string): Promise<TeamAnswer> {
+  async #askTeamsApi(team: string): Promise<TeamAnswer> {
     const base = this.#deps.settings.teams_api_url.replace(/\/+$/, '')
     try {
       if (base === '') throw new Error('teams_api_url is not set')
@@ -113,7 +121,7 @@ export class TeamDirectory {
 }
 
 /** Caches results by key, including those that are still pending. */
-class Remembered<T> {
+class ExpiringCache<T> {
   readonly #clock: ReconcileScope['clock']
   readonly #entries = new Map<string, { readonly at: Instant; readonly value: Promise<T> }>()
 

@@ -4,7 +4,7 @@ import type { SqlSessions } from '../connection/sql-sessions.ts'
 import type { Context } from '../context.ts'
 
 const POLL_MS = 250
-const WAITING = `SELECT pid FROM pg_catalog.pg_stat_activity WHERE wait_event = 'SyncRep'
+const WAITING_COMMITS_SQL = `SELECT pid FROM pg_catalog.pg_stat_activity WHERE wait_event = 'SyncRep'
   AND (client_addr IS NULL OR client_addr = ANY($1::pg_catalog.inet[]) OR pg_catalog.now() - query_start > '30 s')`
 
 interface Parts extends Pick<Context, 'clock' | 'log'> {
@@ -25,9 +25,9 @@ export async function releasingLocalCommits<T>(
 ): Promise<T> {
   const ended = new AbortController()
   const release = async (): Promise<void> => {
-    const own = Object.values(networkInterfaces()).flatMap((list = []) => list.map(({ address }) => address))
+    const localAddresses = Object.values(networkInterfaces()).flatMap((list = []) => list.map(({ address }) => address))
     while (!ended.signal.aborted) {
-      if ((await sql.rows(WAITING, [own], signal))?.length) {
+      if ((await sql.rows(WAITING_COMMITS_SQL, [localAddresses], signal))?.length) {
         log.info('post_bootstrap may be waiting for a commit, so commits no longer wait for the leader lock')
         return configuration.setSynchronousStandbyNames(null, signal)
       }

@@ -133,8 +133,13 @@ export class ReplicaCopies implements Copies {
    */
   async #otherDatabaseObstacle({ systemIdentifier }: CopyRequest, source: string): Promise<string | null> {
     const { dataDirectory, note } = this.#parts
-    const own = await peekSystemIdentifier(dataDirectory.path)
-    if (own === null || own === source || (own !== systemIdentifier && (await note().read()))) return null
+    const localIdentifier = await peekSystemIdentifier(dataDirectory.path)
+    if (
+      localIdentifier === null ||
+      localIdentifier === source ||
+      (localIdentifier !== systemIdentifier && (await note().read()))
+    )
+      return null
     return `the source has another system identifier, ${source}`
   }
 
@@ -187,6 +192,7 @@ export class ReplicaCopies implements Copies {
     const { dataDir } = config.postgresql
     dataDirectory.forgetSystemIdentifier()
     const earlier = await note().read()
+    // An interrupted copy may have left files in WAL and tablespace directories, which its marker lists as `places`.
     if (earlier?.kind === 'copy' && request.source) await emptyPlaces(earlier.places ?? [], log)
     if ((await dataDirectory.look()).kind === 'empty') await finishSettingAside(dataDir)
     await note().write(COPY_MARKER)
@@ -203,7 +209,8 @@ export class ReplicaCopies implements Copies {
       await files.adoptCopy()
       if (upstream?.kind === 'remote' && systemIdentifier === null)
         await markNewCluster(dataDir, 'standby', config.postgresql.parameters)
-      // The copy may lack WAL that this member has confirmed, so it gets the marker `matriarch.incomplete`.
+      // `doubt` says why the copy may lack WAL that this member has confirmed. The marker `matriarch.incomplete`
+      // records that.
       if (request.doubt) await writeDoubtNote(dataDir, request.doubt)
       await syncData(this.#parts)
     }
@@ -231,7 +238,10 @@ export class ReplicaCopies implements Copies {
     return false
   }
 
-  /** A method with `keep_data` may have failed without touching the old files, and because their source was lost. They are then the last copy. */
+  /**
+   * Whether the next method may delete the old files. A method with `keep_data` may have failed because the source was
+   * lost, and left those files untouched. They may then be the last copy of the data.
+   */
   async #mayGiveUpOldFiles(
     method: string,
     { upstream, systemIdentifier }: Copy,
@@ -261,14 +271,14 @@ export class ReplicaCopies implements Copies {
     for (const attempt of [1, 2]) {
       await this.#emptyDataDirectory(copy.config)
       const wal = walDirectoryOf(args) === null ? await walOption(postgresql, log) : []
-      const places = await this.#prepareOutside(copy, [...args, ...wal], signal)
-      await this.#parts.note().write({ ...COPY_MARKER, places, ...(label === null ? {} : { label }) })
+      const outsideDirs = await this.#prepareOutsideDirs(copy, [...args, ...wal], signal)
+      await this.#parts.note().write({ ...COPY_MARKER, places: outsideDirs, ...(label === null ? {} : { label }) })
       this.#progress.begin('pg_basebackup')
       const onErrorLine = (line: string): boolean => this.#progress.read(line)
       const backup = { upstream: copy.upstream, source, version: major, env: copy.env, onErrorLine, signal }
       const failure = await baseBackup(this.#parts, [...all, ...wal], backup).finally(() => this.#progress.end())
       if (failure === null) return true
-      await emptyPlaces(places, log)
+      await emptyPlaces(outsideDirs, log)
       this.#lastFailure = failure
       log.error(`The base backup for this replica failed: ${failure}`)
       if (saysDiskIsFull(failure)) await this.#makeRoom(copy, 'basebackup', signal)
@@ -307,10 +317,10 @@ export class ReplicaCopies implements Copies {
       this.#progress.note({ doneBytes: await directorySize([config.postgresql.dataDir], ended), totalBytes: null })
     const running = !isEmpty && keep ? run() : whileMeasuring(this.#parts.clock, measure, run)
     const { code, failure } = await running.finally(() => this.#progress.end())
-    const wrong =
+    const mismatch =
       code === 0 ? await wrongCopy(config, copy.systemIdentifier, await binaryVersion(commands, signal)) : null
-    if (code === 0 && wrong === null) return true
-    const how = wrong ?? (code === null ? (failure ?? 'failed') : `exited with code=${code}`)
+    if (code === 0 && mismatch === null) return true
+    const how = mismatch ?? (code === null ? (failure ?? 'failed') : `exited with code=${code}`)
     log.error(`Replica method ${name} made no usable copy: ${command} ${how}`)
     this.#lastFailure = `method ${name} ${how}`
     if (code !== 0 && (await isDiskFull(config.postgresql.dataDir))) await this.#makeRoom(copy, name, signal)
@@ -335,7 +345,7 @@ export class ReplicaCopies implements Copies {
    * Sets leftover WAL and tablespace directories aside, because pg_basebackup needs them empty.
    * @returns the directories outside the data directory that only this copy writes to
    */
-  async #prepareOutside(copy: Copy, args: readonly string[], signal: AbortSignal): Promise<readonly string[]> {
+  async #prepareOutsideDirs(copy: Copy, args: readonly string[], signal: AbortSignal): Promise<readonly string[]> {
     const wal = walDirectoryOf(args)
     if (wal !== null) await setOldWalAside(wal, this.#parts.log)
     const tablespaces = await tablespacePlaces(this.#parts, copy.upstream, args, signal)
@@ -345,10 +355,10 @@ export class ReplicaCopies implements Copies {
 
   /** A replica method may use a libpq of any version, so the connection string omits keywords that an older one would not know. */
   #conninfo(
-    { password: _hidden, sslpassword: _lent, ...open }: ConnectionKeywords,
+    { password: _hidden, sslpassword: _lent, ...publicKeywords }: ConnectionKeywords,
     { postgresql: { krbsrvname } }: Config,
   ): string {
-    const withService = krbsrvname ? { ...open, krbsrvname } : open
+    const withService = krbsrvname ? { ...publicKeywords, krbsrvname } : publicKeywords
     return printConninfo(withService, this.#parts.files.majorVersion || Number.POSITIVE_INFINITY)
   }
 }

@@ -66,20 +66,22 @@ async function search(
   if (!wal || !control?.redoLsn || restoreCommand === null || delay === null)
     return { kind: 'unknown', reason: 'its control file or its configuration cannot be read' }
   const from = end ?? firstAbsent(wal, ancestry, (await backupStart(dataDirectory.path)) ?? control.redoLsn)
-  // The record that replay waits for may begin in one segment and end in the next.
+  // The record that replay waits for may begin in one segment and end in the next, so both are searched for. The result
+  // is `offered` if a server streams the WAL, `archived` if the standby can get it as a file, and `removed` if the
+  // servers lack it and the archive has not delivered it.
   for (const at of [from, lsn(from + wal.segmentBytes)]) {
     const segment = segmentAt(at, ancestry, wal.segmentBytes)
-    const ask = (one: Segment) => askSources(parts, upstream ? [upstream, leader] : [leader], one, signal)
-    const said = await ask(segment)
-    if (typeof said !== 'string') {
+    const askForSegment = (one: Segment) => askSources(parts, upstream ? [upstream, leader] : [leader], one, signal)
+    const sourceAnswer = await askForSegment(segment)
+    if (typeof sourceAnswer !== 'string') {
       if (at !== from) return { kind: 'archived' }
       // The WAL receiver asks for the timeline that replay is on, which may end within the segment.
       const spans = spansFrom(ancestry, from)
       const timeline = spans[0]?.timeline ?? segment.timeline
       const fork = spans.find((span) => span.timeline === segment.timeline)?.from
-      if (said.kind !== 'offered' || end === null || timeline === segment.timeline || !fork) return said
+      if (sourceAnswer.kind !== 'offered' || end === null || timeline === segment.timeline || !fork) return sourceAnswer
       // If the source has this segment only for the newer timeline, it cannot stream the older one, so the agent fetches the newer file.
-      const own = await ask({ ...segment, timeline })
+      const own = await askForSegment({ ...segment, timeline })
       if (typeof own !== 'string') return own
       const bytes = wal.segmentBytes
       const last = spansFrom(ancestry, lsn(end - 1))[0]?.timeline ?? timeline
@@ -89,12 +91,14 @@ async function search(
     }
     const archive = restoreCommand === '' ? null : await askArchive(parts, restoreCommand, leader, segment, signal)
     if (archive === true) continue
+    // An upper bound for the WAL that this standby has in pg_wal.
     const bound = {
       timeline: wal.segments.at(-1)?.timeline ?? wal.timeline,
       lsn: lsn(wal.segments.reduce((most, { begin }) => Math.max(most, begin + wal.segmentBytes), 0)),
     }
+    // The standby cannot even become consistent without this segment.
     const blocksStart = end === null && segment.begin + wal.segmentBytes <= (control.minRecoveryLsn ?? 0)
-    return { kind: 'removed', said, archiveDoubt: archive, isDelayed: delay !== '0', blocksStart, bound }
+    return { kind: 'removed', said: sourceAnswer, archiveDoubt: archive, isDelayed: delay !== '0', blocksStart, bound }
   }
   return { kind: 'archived' }
 }
@@ -113,6 +117,7 @@ function segmentAt(position: Lsn, ancestry: Ancestry, segmentBytes: number): Seg
   return { name: segmentName(timelineHex(timeline), begin / segmentBytes, segmentBytes), timeline, begin }
 }
 
+/** The first position, in steps of a segment from `start`, whose segment is not in pg_wal. */
 function firstAbsent({ segments, segmentBytes }: LocalWal, ancestry: Ancestry, start: Lsn): Lsn {
   const present = new Set(segments.map(({ name }) => name))
   let at = start
@@ -132,7 +137,7 @@ async function askSources(
 ): Promise<WalSearch | string> {
   const config = parts.config()
   const sql = `START_REPLICATION PHYSICAL ${printLsn(begin)} TIMELINE ${timeline}`
-  let said = ''
+  let sourceAnswer = ''
   for (const source of sources) {
     const name = upstreamName(source)
     const keywords = upstreamKeywords(source, config.postgresql.replication, config)
@@ -141,10 +146,10 @@ async function askSources(
     const answer = await askOnce(parts, session, { sql, limitMs: ANSWER_LIMIT_MS }, signal)
     if (answer.kind === 'rows') return { kind: 'unknown', reason: `timeline ${timeline} of ${name} has ended` }
     if (answer.kind === 'unreachable' && answer.reason === SENDS_WAL) return { kind: 'offered', by: name }
-    said = `${name}: ${failureText(answer)}`
-    if (answer.kind !== 'error' || answer.sqlState !== REMOVED) return { kind: 'unknown', reason: said }
+    sourceAnswer = `${name}: ${failureText(answer)}`
+    if (answer.kind !== 'error' || answer.sqlState !== REMOVED) return { kind: 'unknown', reason: sourceAnswer }
   }
-  return said
+  return sourceAnswer
 }
 
 /** @returns `true`: the archive has the segment; `null`: the archive lacks it; else why this standby's agent cannot tell */
@@ -155,20 +160,20 @@ async function askArchive(
   { name }: Segment,
   signal: AbortSignal,
 ): Promise<true | string | null> {
-  const first = await restore(parts, command, name, signal)
+  const first = await tryRestore(parts, command, name, signal)
   if (first !== false) return first
   const [row] = (await askUpstream(parts, leader, { sql: LAST_ARCHIVED }, signal)) ?? []
-  const known = row && nullableText(row, 'name')
-  if (!known || !/^[0-9A-F]{8}[0-9A-Za-z.]*$/.test(known))
+  const archivedFile = row && nullableText(row, 'name')
+  if (!archivedFile || !/^[0-9A-F]{8}[0-9A-Za-z.]*$/.test(archivedFile))
     return `${upstreamName(leader)} names no file that it has archived`
-  const control = await restore(parts, command, known, signal)
+  const control = await tryRestore(parts, command, archivedFile, signal)
   if (control !== true)
-    return control || `restore_command also fails for ${known}, which ${upstreamName(leader)} has archived`
-  return (await restore(parts, command, name, signal)) || null
+    return control || `restore_command also fails for ${archivedFile}, which ${upstreamName(leader)} has archived`
+  return (await tryRestore(parts, command, name, signal)) || null
 }
 
 /** @returns whether restore_command delivers the file, or why it is broken */
-async function restore(parts: Parts, command: string, name: string, signal: AbortSignal): Promise<boolean | string> {
+async function tryRestore(parts: Parts, command: string, name: string, signal: AbortSignal): Promise<boolean | string> {
   const fetched = await fetchFromArchive(parts, { command, name }, exists, signal)
   return fetched.kind === 'broken' ? fetched.reason : fetched.kind === 'delivered'
 }

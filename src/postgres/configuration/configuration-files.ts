@@ -55,7 +55,7 @@ import { type Parameters, parametersFrom, valueOf, withParameters } from './want
 import { STANDBY_SLOTS } from './wanted/standby-slots.ts'
 import { type WantedParameters, wantedParameters, withTodaysNames } from './wanted/wanted-parameters.ts'
 
-const ASK_MS = 5000
+const QUERY_LIMIT_MS = 5000
 /** A start waits this long for the `postgres` program to check the settings (trials.ts), because an unchecked setting could make the start fail. */
 const TRIAL_BEFORE_START_MS = 30_000
 
@@ -84,18 +84,22 @@ export class ConfigurationFiles implements ServerFiles {
   readonly state: ConfigurationState = newConfigurationState()
   readonly #parts: ConfigurationParts
   readonly #binary: BinaryFacts
+  /** Remembers the text that the agent last wrote to each file. */
   readonly managed: ManagedFiles
   readonly accessEdits: AccessEdits
   readonly edits: EditWatch
-  readonly #manual: ManualRecovery
+  readonly #manualRecovery: ManualRecovery
   /**
    * The agent has chosen new recovery settings. The next write of the files, or the next start, then has the reason `takeover`, with which it may
    * change all files even in a pause.
    */
-  #isTakingOver = false
+  #hasNewRecoverySettings = false
+  /** Has the `postgres` program check settings before they are written. */
   readonly trials: Trials
+  /** The parameters with which the server last ran, for a fallback after a failed start. */
   readonly lastGood: LastGoodParameters
   readonly installed: InstalledVersion
+  /** The included file that gives a standby a `synchronous_standby_names` which matches no standby. */
   readonly standbyNames: StandbyNamesFile
   /** The last write put the agent's own synchronous_standby_names into postgresql.auto.conf. */
   #hasSyncNamesInAutoConf = false
@@ -107,7 +111,7 @@ export class ConfigurationFiles implements ServerFiles {
     this.standbyNames = new StandbyNamesFile(parts)
     this.accessEdits = new AccessEdits(this.managed)
     this.edits = new EditWatch(parts, this.managed)
-    this.#manual = new ManualRecovery(parts)
+    this.#manualRecovery = new ManualRecovery(parts)
     this.trials = new Trials(parts, async (signal) => majorOf(await this.#binary.version(signal)) === this.majorVersion)
     this.lastGood = new LastGoodParameters(parts)
     this.installed = new InstalledVersion(parts, this.#binary)
@@ -190,7 +194,7 @@ export class ConfigurationFiles implements ServerFiles {
 
   /** Whether the server is in a recovery that a DBA has prepared, such as a PITR. The agent then leaves its files alone. */
   async isInManualRecovery(): Promise<boolean> {
-    return !this.state.customBootstrap && this.#manual.isUnderWay()
+    return !this.state.customBootstrap && this.#manualRecovery.isUnderWay()
   }
 
   /** Which of postgresql.conf, postgresql.auto.conf and the access files the agent may write now for this reason. */
@@ -200,8 +204,8 @@ export class ConfigurationFiles implements ServerFiles {
   }
 
   #consumeWriteReason(otherwise: WriteReason): WriteReason {
-    const reason = this.#isTakingOver ? 'takeover' : otherwise
-    this.#isTakingOver = false
+    const reason = this.#hasNewRecoverySettings ? 'takeover' : otherwise
+    this.#hasNewRecoverySettings = false
     return reason
   }
 
@@ -219,8 +223,9 @@ export class ConfigurationFiles implements ServerFiles {
     const { guard, log } = this.#parts
     const reason = this.#consumeWriteReason('start')
     if (this.majorVersion === 0) return null
-    // The start counts as having a leader only if the agent has just chosen the upstream. A requested restart reuses the remembered upstream, which
-    // may be gone.
+    // The start guard refuses data that an unfinished rewind or copy has left, and asks whether the server will follow
+    // a leader. That is certain only if the agent has just chosen the upstream: a requested restart reuses the
+    // remembered upstream, which may be gone.
     const forbidden = await guard.startForbidden(reason === 'takeover' && this.hasUpstream)
     if (forbidden) {
       log.error(forbidden)
@@ -242,7 +247,7 @@ export class ConfigurationFiles implements ServerFiles {
     await this.writeServerConfiguration(signal, role, reason)
     await this.writeAccess({ role })
     await this.removeLeftoverBlock()
-    // The plan uses `parameters`, because a change of the configuration during this start may have replaced `effective` with values that lack the
+    // The plan uses `parameters`, because a change of the configuration during this start may have replaced `inForce` with values that lack the
     // limits raised for a standby.
     const planned = valuesOf(await this.plan(signal, role, parameters))
     const options = COMMAND_LINE_PARAMETERS.filter((name) => planned.has(name)).map(
@@ -255,6 +260,7 @@ export class ConfigurationFiles implements ServerFiles {
     return !this.state.customBootstrap && this.lastGood.differFrom(this.inForce.parameters)
   }
 
+  /** After a failed start, tries to choose the last good parameters for the next one. @returns whether it did */
   async fallBack(role: Role, reason: string, signal: AbortSignal): Promise<boolean> {
     if (this.state.customBootstrap) return false
     const control = await this.#parts.dataDirectory.controlData(signal)
@@ -353,7 +359,7 @@ export class ConfigurationFiles implements ServerFiles {
       try {
         return await this.edits.during(this.config(role), () => this.#writeMainFile(role, scope, signal))
       } finally {
-        if (mayHaveOtherSyncNames) await this.#noteSyncOverride(names, signal)
+        if (mayHaveOtherSyncNames) await this.#recordSyncOverride(names, signal)
       }
     })
   }
@@ -363,8 +369,8 @@ export class ConfigurationFiles implements ServerFiles {
    * uses a new session, because that inherits the postmaster's value, whereas an idle session would read the new file at its next statement. If the
    * server does not answer, the value counts as empty.
    */
-  async #noteSyncOverride(written: string, signal: AbortSignal): Promise<void> {
-    const question = { sql: `SHOW ${SYNC_NAMES}`, limitMs: ASK_MS }
+  async #recordSyncOverride(written: string, signal: AbortSignal): Promise<void> {
+    const question = { sql: `SHOW ${SYNC_NAMES}`, limitMs: QUERY_LIMIT_MS }
     const outcome = await askOnce(this.#parts, this.#parts.sql.superuserKeywords, question, signal)
     const live = outcome.kind === 'rows' && outcome.rows[0] ? textColumn(outcome.rows[0], SYNC_NAMES) : ''
     if (live !== written) this.state.noteSyncOverride(live)
@@ -408,7 +414,7 @@ export class ConfigurationFiles implements ServerFiles {
         // The file is no longer managed, so a later start must not fall back to the rules that the agent once wrote.
         this.state.forgetRefusedAccess(file)
         await rm(acceptedPath(file, config), { force: true })
-        await this.#bringFromDataDirectory(file, config)
+        await this.#copyFromDataDirectory(file, config)
         continue
       }
       const wanted = printAccessFile(lines)
@@ -438,7 +444,7 @@ export class ConfigurationFiles implements ServerFiles {
   }
 
   /** If `config_dir` lacks the file and no rules are configured, the rules that initdb made are used. */
-  async #bringFromDataDirectory(file: AccessFile, config: Config): Promise<void> {
+  async #copyFromDataDirectory(file: AccessFile, config: Config): Promise<void> {
     if (isForeign(file, config, this.inForce.parameters) || (await exists(accessPath(file, config)))) return
     const text = await readText(join(config.postgresql.dataDir, file))
     if (text !== null) await writeAccessFile(file, config, text, this.#parts.originalUmask)
@@ -485,7 +491,7 @@ export class ConfigurationFiles implements ServerFiles {
     const mayBePromoted = this.#parts.settings().paused && server.isAlive()
     if (!mayBePromoted || (await exists(join(this.dataDir, 'recovery.signal'))))
       await signalRecovery(this.dataDir, 'standby.signal')
-    this.#isTakingOver = true
+    this.#hasNewRecoverySettings = true
   }
 
   /** Writes a standby's postgresql.conf, because pg_rewind reads `restore_command` there. It creates no standby.signal. */

@@ -52,9 +52,11 @@ export function judgeLogin(failure: SqlFailure, isStreaming: boolean): Trial {
   const { sqlState = '' } = failure
   const error = inOneLine(failureText(failure), ERROR_MAX)
   const sourceFile = failure.kind === 'unreachable' ? failure.sourceFile : undefined
-  // PostgreSQL looks for a free WAL sender before it checks anything else.
+  // "Too many WAL senders" proves nothing if this member already occupies one there. PostgreSQL checks that limit
+  // first, so the login itself was not tried.
   const hasOwnSender = isStreaming && sqlState === '53300'
-  // A WAL receiver sends none of the agent's session settings, and may get its password from the server's environment.
+  // An error from guc.c is about the agent's session settings, which a WAL receiver does not send. And a WAL receiver
+  // may get a password, which the agent lacks, from the server's environment.
   if (hasOwnSender || sourceFile === 'guc.c' || error.includes('asks for the password'))
     return { outcome: 'untried', error }
   if (sqlState === '28P01' || (sqlState === '28000' && error.includes('authentication failed')))

@@ -51,11 +51,11 @@ function kindOf(type: string, limits: string): Kind {
 }
 
 /** Parameters that minor releases have added. The parameter table lacks them, so each member asks its own `postgres` program. */
-const OF_MINOR_RELEASES = ['composite_type_mismatch', 'output_plugin_libraries']
+const ADDED_BY_MINOR_RELEASES = ['composite_type_mismatch', 'output_plugin_libraries']
 
 /** Lower-case names of all parameters that any version has, or that the agent translates. */
 export function knownParameters(): ReadonlySet<string> {
-  return new Set([...parameterRules().keys(), ...RECOVERY_NAMES, ...OF_MINOR_RELEASES])
+  return new Set([...parameterRules().keys(), ...RECOVERY_NAMES, ...ADDED_BY_MINOR_RELEASES])
 }
 
 export interface TableVerdict {

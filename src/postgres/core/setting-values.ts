@@ -8,11 +8,11 @@ import { parseBool, parseInteger, parseReal } from '../../cluster/text/values.ts
 export function isEquivalent(type: string, unit: string | null, setting: string, configured: string): boolean {
   switch (type) {
     case 'bool':
-      return equalNumbers(parseBool(setting), parseBool(configured))
+      return areEqualAndDefined(parseBool(setting), parseBool(configured))
     case 'integer':
-      return equalNumbers(parseInteger(setting, unit ?? undefined), parseInteger(configured, unit ?? undefined))
+      return areEqualAndDefined(parseInteger(setting, unit ?? undefined), parseInteger(configured, unit ?? undefined))
     case 'real':
-      return equalNumbers(parseReal(setting, unit ?? undefined), parseReal(configured, unit ?? undefined))
+      return areEqualAndDefined(parseReal(setting, unit ?? undefined), parseReal(configured, unit ?? undefined))
     case 'enum':
       // PostgreSQL shows `on` for what YAML has made `True`.
       return setting.toLowerCase() === configured.toLowerCase() || isEquivalent('bool', null, setting, configured)
@@ -21,12 +21,12 @@ export function isEquivalent(type: string, unit: string | null, setting: string,
   }
 }
 
-function equalNumbers<T extends number | boolean>(one: T | undefined, other: T | undefined): boolean {
+function areEqualAndDefined<T extends number | boolean>(one: T | undefined, other: T | undefined): boolean {
   return one !== undefined && one === other
 }
 
-/** Units from the largest, each with how many of the next smaller one it holds. */
-const LADDERS: readonly (readonly (readonly [unit: string, size: number])[])[] = [
+/** The units of memory and of time, from the largest down, each with its size in bytes or microseconds. */
+const UNIT_SCALES: readonly (readonly (readonly [unit: string, size: number])[])[] = [
   [
     ['TB', 1024 ** 4],
     ['GB', 1024 ** 3],
@@ -53,14 +53,14 @@ export function humanForm(type: string, unit: string | null, value: string | nul
   if ((type !== 'integer' && type !== 'real') || !unit) return value
   const number = (type === 'integer' ? parseInteger : parseReal)(value)
   const base = /^(\d*)([A-Za-z]+)$/.exec(unit)
-  const ladder = LADDERS.find((one) => one.some(([name]) => name === base?.[2]))
-  if (number === undefined || number === 0 || !base || !ladder) return value
-  const size = ladder.find(([name]) => name === base[2])?.[1] ?? 1
+  const scale = UNIT_SCALES.find((one) => one.some(([name]) => name === base?.[2]))
+  if (number === undefined || number === 0 || !base || !scale) return value
+  const size = scale.find(([name]) => name === base[2])?.[1] ?? 1
   // A negative value means "no limit" or "automatic", and is no quantity.
   if (number < 0 && base[1]) return value
   const total = number * Number(base[1] || 1) * size
   const tolerance = type === 'real' ? 1e-8 : 0
-  const largest = ladder.find(([, one]) => {
+  const largest = scale.find(([, one]) => {
     const amount = Math.abs(total / one)
     return amount >= 1 - tolerance && Math.abs(amount - Math.round(amount)) <= tolerance
   })

@@ -1,10 +1,11 @@
 /**
- * A former primary may stream from another server only if its minimum recovery point is correct (`replay.ts`) and it has no relation file that may be
- * left over from a crash (`leftover-files.ts`). If it has no upstream, it starts without meeting these conditions where possible, because it may be
- * promoted, and a primary needs neither.
+ * Prepares the data of a former primary for a start as a standby. It may stream from another server only if its minimum
+ * recovery point is correct (a crash leaves it wrong; see `replay.ts`), and it has no relation file that may be left
+ * over from a crash (`leftover-files.ts`). Without an upstream it skips these conditions where possible, because it may
+ * be promoted, and a primary needs neither.
  *
- * Once it has run as a standby, its control file no longer shows that it was a primary. So a note in the data directory records which of these
- * conditions it has yet to meet.
+ * Once it has run as a standby, its control file no longer shows that it was a primary. So a marker file in the data
+ * directory records which conditions it has yet to meet.
  */
 import { rm } from 'node:fs/promises'
 import { join } from 'node:path'
@@ -14,7 +15,7 @@ import { dropConflictSlot, hasConflictSlot } from '../slots/conflict-slot.ts'
 import { findLeftovers } from './leftover-files.ts'
 import { type PlannedLaunch, type ReplayParts, replayOwnWal } from './replay.ts'
 
-const NOTE = 'matriarch.former_primary'
+const MARKER_FILE = 'matriarch.former_primary'
 
 interface Findings {
   /** Whether the minimum recovery point in the control file is correct, not set, or before the end of the WAL. */
@@ -26,11 +27,11 @@ interface Findings {
 /** The server must be stopped. This function changes nothing. */
 export async function examineFormerPrimary(parts: ReplayParts, signal: AbortSignal): Promise<Findings> {
   const { dataDirectory } = parts
-  // Data with a backup_label come from a copy or rewind. A note in them would describe their source.
+  // Data with a backup_label come from a copy or rewind. A marker file in them would describe their source.
   if (await dataDirectory.hasBackupLabel()) return { point: 'right', suspects: [] }
   const control = await dataDirectory.controlData(signal)
   const isStandby = ['in archive recovery', 'shut down in recovery'].includes(control?.clusterState ?? '')
-  if (!control || (isStandby && control.minRecoveryLsn)) return readNote(dataDirectory.path)
+  if (!control || (isStandby && control.minRecoveryLsn)) return readMarker(dataDirectory.path)
   const suspects = await findLeftovers(parts, control, signal)
   if (control.clusterState === 'shut down') return { point: 'right', suspects }
   return { point: control.minRecoveryLsn ? 'early' : 'missing', suspects }
@@ -52,36 +53,41 @@ export async function prepareStandby(
     throw new Error(
       `${suspects[0]} may be left over from a crash, and would corrupt a table that gets its number. This member needs a new copy: see docs/data-safety.md`,
     )
-  if (point === 'early') await writeNote(path, { point, suspects })
+  if (point === 'early') await writeMarker(path, { point, suspects })
   if (point === 'early' || (point === 'missing' && launch.hasUpstream)) {
     await replayOwnWal(parts, launch, signal)
     point = 'right'
   }
-  // The slot is removed only when the server follows a leader, because a server without an upstream may be promoted again.
+  // The conflict slot, which `retain_dead_tuples` makes on a primary, would hold back VACUUM on the leader. It is
+  // dropped only when the server follows one, because a server without an upstream may be promoted again.
   if (launch.hasUpstream) await dropConflictSlot(path)
   if (point === 'right' && suspects.length === 0 && !(await hasConflictSlot(path))) return forgetFormerPrimary(path)
-  // A failure to write the note is only logged, because a full disk must not keep the server from being promoted.
-  await writeNote(path, { point, suspects }).catch((error: unknown) => parts.log.warning(errorText(error)))
+  // A failure to write the marker is only logged, because a full disk must not keep the server from being promoted.
+  await writeMarker(path, { point, suspects }).catch((error: unknown) => parts.log.warning(errorText(error)))
 }
 
 /** Whether the running standby must be restarted, and so pass `prepareStandby`, before it gets an upstream. */
 export function isUnprepared(dataDir: string): Promise<boolean> {
-  return exists(join(dataDir, NOTE))
+  return exists(join(dataDir, MARKER_FILE))
 }
 
 export async function forgetFormerPrimary(dataDir: string): Promise<void> {
-  // The removal is not synced, because a note that comes back after a crash only repeats the check.
-  await rm(join(dataDir, NOTE), { force: true })
+  // The removal is not synced, because a marker that comes back after a crash only repeats the check.
+  await rm(join(dataDir, MARKER_FILE), { force: true })
 }
 
-async function writeNote(dataDir: string, findings: Findings): Promise<void> {
-  await replaceFile(join(dataDir, NOTE), `${JSON.stringify(findings)}\n`, (await dataDirectoryModes(dataDir)).file)
+async function writeMarker(dataDir: string, findings: Findings): Promise<void> {
+  await replaceFile(
+    join(dataDir, MARKER_FILE),
+    `${JSON.stringify(findings)}\n`,
+    (await dataDirectoryModes(dataDir)).file,
+  )
 }
 
-/** Only called if the control file has a minimum recovery point. So if the note says that the point is `missing`, PostgreSQL has set it since. */
-async function readNote(dataDir: string): Promise<Findings> {
-  const note = parseJson((await readText(join(dataDir, NOTE))) ?? '{}')
-  const { point, suspects } = isObject(note) ? note : {}
+/** Only called if the control file has a minimum recovery point. So if the marker says that the point is `missing`, PostgreSQL has set it since. */
+async function readMarker(dataDir: string): Promise<Findings> {
+  const marker = parseJson((await readText(join(dataDir, MARKER_FILE))) ?? '{}')
+  const { point, suspects } = isObject(marker) ? marker : {}
   const paths = Array.isArray(suspects) ? suspects.map(String) : []
   const remain = await Promise.all(paths.map((path) => exists(join(dataDir, path))))
   return { point: point === 'early' ? point : 'right', suspects: paths.filter((_, i) => remain[i]) }

@@ -14,17 +14,18 @@ const POLL_MS = 10
 const WAKE_EVERY_MS = 60
 
 /**
- * Ends the recovery of a standby: the file `promote` and a signal, which is all that
- * `pg_ctl promote` does, without the time that starting a program takes.
- * @param begins the timeline that the promotion will begin; by default PostgreSQL chooses by the files it has
- * @returns `failed` when promotion was not requested, or the server ended before it was over; `promoted` also while
- *          recovery still goes on after `waitMs` (the role stays `promoted` then)
+ * Promotes a standby by creating the file `promote` and signalling the postmaster. That is all that `pg_ctl promote`
+ * does, and saves the time of starting a program. The server's role is `promoted` from the request until recovery has
+ * ended, and then `primary`.
+ * @param newTimeline the timeline that the promotion must begin; by default PostgreSQL chooses by its history files
+ * @returns `failed` if the promotion was not requested, or the server ended during it; `promoted` also if recovery
+ * still goes on after `waitMs`
  */
 export async function promoteServer(
   parts: LifecycleParts,
   waitMs: number,
   signal: AbortSignal,
-  begins?: Timeline,
+  newTimeline?: Timeline,
 ): Promise<'promoted' | 'failed'> {
   const { clock, log, server, callbacks, config } = parts
   if (server.role === 'promoted' || server.role === 'primary') return 'promoted'
@@ -32,7 +33,7 @@ export async function promoteServer(
     log.info('The promotion was called off before PostgreSQL was asked, so the server stays a standby.')
     return 'failed'
   }
-  const refusal = await requestPromotion(parts, begins, signal)
+  const refusal = await requestPromotion(parts, newTimeline, signal)
   if (refusal !== null) {
     log.error(`Promotion was not requested: ${refusal}`)
     return 'failed'
@@ -75,18 +76,20 @@ function isInStandbyMode(dataDir: string): Promise<boolean> {
 /** @returns why the request failed; `null`: PostgreSQL has the request */
 async function requestPromotion(
   parts: LifecycleParts,
-  begins: Timeline | undefined,
+  newTimeline: Timeline | undefined,
   signal: AbortSignal,
 ): Promise<string | null> {
   const { dataDir } = parts.config().postgresql
   try {
-    if (begins === undefined) return await signalPromotion(parts, dataDir, signal)
-    const own = await parts.sql.identifyTimeline(signal)
-    if (own === null) return 'its timeline could not be identified'
-    const passed = await passTimelines(dataDir, own, begins)
-    if ('refusal' in passed) return passed.refusal
+    if (newTimeline === undefined) return await signalPromotion(parts, dataDir, signal)
+    const currentTimeline = await parts.sql.identifyTimeline(signal)
+    if (currentTimeline === null) return 'its timeline could not be identified'
+    // PostgreSQL takes the first timeline without a history file, so placeholder files make it skip those below
+    // `newTimeline`.
+    const skipped = await passTimelines(dataDir, currentTimeline, newTimeline)
+    if ('refusal' in skipped) return skipped.refusal
     const refusal = await signalPromotion(parts, dataDir, signal)
-    if (refusal !== null) await passed.undo()
+    if (refusal !== null) await skipped.undo()
     return refusal
   } catch (error) {
     return errorText(error)

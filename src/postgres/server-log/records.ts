@@ -25,16 +25,18 @@ export function logRecords(log: string, format: LogFormat): readonly LogRecord[]
   return { stderr: plainRecords, csvlog: csvRecords, jsonlog: jsonRecords }[format](log)
 }
 
-function recordOf(label: string, message: string, backend: string | null): readonly LogRecord[] {
-  const fatal = IS_FATAL.exec(label.slice(-40))?.[0] ?? null
-  return fatal !== null || /(?<!\w)LOG$/.test(label) ? [{ fatal, message: message.slice(0, HEAD_MAX), backend }] : []
+function recordOf(severityText: string, message: string, backend: string | null): readonly LogRecord[] {
+  const fatal = IS_FATAL.exec(severityText.slice(-40))?.[0] ?? null
+  return fatal !== null || /(?<!\w)LOG$/.test(severityText)
+    ? [{ fatal, message: message.slice(0, HEAD_MAX), backend }]
+    : []
 }
 
 /** A record goes on in the lines that begin with a tab. Its severity stands before the first colon that two spaces follow. */
 function plainRecords(log: string): readonly LogRecord[] {
   return log.split(/\n(?!\t)/).flatMap((record) => {
-    const [, label, message] = /^(?!\t)(.*?): {2}(?:[\dA-Z]{5}: )?([^]*)/.exec(record.slice(0, HEAD_MAX)) ?? []
-    return label === undefined || message === undefined ? [] : recordOf(label, message, null)
+    const [, severityText, message] = /^(?!\t)(.*?): {2}(?:[\dA-Z]{5}: )?([^]*)/.exec(record.slice(0, HEAD_MAX)) ?? []
+    return severityText === undefined || message === undefined ? [] : recordOf(severityText, message, null)
   })
 }
 
@@ -46,8 +48,8 @@ const CSV_RECORD = new RegExp(
 
 function csvRecords(log: string): readonly LogRecord[] {
   return log.split(/\n(?=\d{4}-\d\d-\d\d )/).flatMap((record) => {
-    const [, label, message = '', backend = null] = CSV_RECORD.exec(record.slice(0, HEAD_MAX)) ?? []
-    return label === undefined ? [] : recordOf(label, message.replaceAll('""', '"'), backend)
+    const [, severityText, message = '', backend = null] = CSV_RECORD.exec(record.slice(0, HEAD_MAX)) ?? []
+    return severityText === undefined ? [] : recordOf(severityText, message.replaceAll('""', '"'), backend)
   })
 }
 
@@ -55,17 +57,17 @@ function jsonRecords(log: string): readonly LogRecord[] {
   return log.split('\n').flatMap((line) => {
     const record = line.startsWith('{') ? parseJson(line) : undefined
     if (!isObject(record)) return []
-    const { error_severity: label, message, backend_type: backend } = record
-    if (typeof label !== 'string' || typeof message !== 'string') return []
-    return recordOf(label, message, typeof backend === 'string' ? backend : null)
+    const { error_severity: severityText, message, backend_type: backend } = record
+    if (typeof severityText !== 'string' || typeof message !== 'string') return []
+    return recordOf(severityText, message, typeof backend === 'string' ? backend : null)
   })
 }
 
 /** Makes a message fit to be published in the DCS. It may quote a connection string or a `restore_command`. */
 export function quotable(message: string, max: number): string {
-  const open = message
+  const redacted = message
     .replace(/(password\w*\s*=).*/is, '$1***')
     .replace(/:\/\/[^/@\s]*@/g, '://***@')
     .replace(/(invalid connection string syntax).*/s, '$1')
-  return inOneLine(open.replace(/[\s\p{Cf}]+/gu, ' ').trim(), max)
+  return inOneLine(redacted.replace(/[\s\p{Cf}]+/gu, ' ').trim(), max)
 }

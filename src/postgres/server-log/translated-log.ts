@@ -1,3 +1,5 @@
+// The agent reads PostgreSQL's log to learn why the server has ended, and `lc_messages` may translate that log.
+
 /**
  * How `lc_messages` translates a log line, as patterns from the catalogues of PostgreSQL 15 to 19: FATAL, PANIC, and a part each of "the database
  * system is …" and "could not connect to the primary server". The last two messages end a session or the WAL receiver during a start, not the
@@ -27,9 +29,10 @@ const WORDS: Readonly<Record<string, readonly [fatal: string, panic: string, not
   zh_TW: ['致命錯誤', '嚴重錯誤', '^資料庫系統', '無法連線[至到]主'],
 }
 
-const either = (from: number): string =>
+const patternOfTwoColumns = (from: number): string =>
   [...new Set(Object.values(WORDS).flatMap((words) => words.slice(from, from + 2)))].join('|')
 
 /** The source of a pattern for FATAL and PANIC in every language. */
-export const SEVERITY = `FATAL|PANIC|${either(0)}`
-export const HARMLESS_TRANSLATED = new RegExp(either(2))
+export const SEVERITY = `FATAL|PANIC|${patternOfTwoColumns(0)}`
+/** Matches the translations of the two FATAL messages that do not end the server. */
+export const HARMLESS_TRANSLATED = new RegExp(patternOfTwoColumns(2))

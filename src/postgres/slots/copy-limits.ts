@@ -39,8 +39,10 @@ export function walFilesIn(files: readonly string[], { from, to }: WalRange, seg
 }
 
 /**
- * Why this standby could not decode from a copy of the slot; `null`: it could. This is checked first, because making a copy restarts PostgreSQL. A
- * copy that was given up with its WAL on a full disk may thus have to wait until the consumer has caught up.
+ * Why this standby could not decode from a copy of the slot; `null`: it could. This is checked first, because making a
+ * copy restarts PostgreSQL. So a standby that has dropped its copy and the WAL for it, because its disk was full, may
+ * get a new copy only when the slot's consumer has caught up.
+ * @param oldest where this standby's WAL begins
  * @param fetchable how much WAL before `oldest` can still be fetched
  */
 export function copyObstacle(original: Original | undefined, oldest: number | null, fetchable: number): string | null {

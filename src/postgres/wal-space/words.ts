@@ -1,3 +1,6 @@
+// The texts with which a member reports that retained WAL is filling its disk. A `Holder` is what retains that WAL, and
+// a `SlotStanding` says whether the agent may give a slot up, which makes it retain no WAL.
+
 import type { Holder, SlotStanding } from './verdict.ts'
 
 export function holderName(holder: Holder): string {

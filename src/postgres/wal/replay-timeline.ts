@@ -15,28 +15,37 @@ import { segmentName } from '../../cluster/wal/wal-segment.ts'
 const PAGE_BYTES = 8192
 
 /** @returns `null` if the files allow more than one answer. It throws if a file cannot be read. */
-export async function replayTimeline(wal: string, replayed: Lsn, segmentBytes: number): Promise<Timeline | null> {
-  const begin = replayed - 1 - ((replayed - 1) % segmentBytes)
-  const pattern = new RegExp(`^${segmentName('[0-9A-F]{8}', begin / segmentBytes, segmentBytes)}$`)
-  const [newest, ...older] = (await readdir(wal))
+export async function replayTimeline(
+  walDirectory: string,
+  replayed: Lsn,
+  segmentBytes: number,
+): Promise<Timeline | null> {
+  const segmentStart = replayed - 1 - ((replayed - 1) % segmentBytes)
+  const pattern = new RegExp(`^${segmentName('[0-9A-F]{8}', segmentStart / segmentBytes, segmentBytes)}$`)
+  const [newest, ...older] = (await readdir(walDirectory))
     .filter((name) => pattern.test(name))
     .sort()
     .toReversed()
   if (newest === undefined) return null
-  const last = timelineOf(newest)
-  const history = last === 1 ? [] : parseTimelineHistory(await readFile(join(wal, historyFileName(last)), 'utf8'))
+  const newestTimeline = timelineOf(newest)
+  const history =
+    newestTimeline === 1
+      ? []
+      : parseTimelineHistory(await readFile(join(walDirectory, historyFileName(newestTimeline)), 'utf8'))
   for (const name of older) {
-    const fork = Math.max(begin, history.find((left) => left.timeline === timelineOf(name))?.switchpoint ?? 0)
+    const fork = Math.max(segmentStart, history.find((ended) => ended.timeline === timelineOf(name))?.switchpoint ?? 0)
     if (fork >= replayed) continue
-    const [own, other] = await Promise.all([
-      embeddedLsnAt(join(wal, newest), fork - begin),
-      embeddedLsnAt(join(wal, name), fork - begin),
+    const [inNewest, inOlder] = await Promise.all([
+      embeddedLsnAt(join(walDirectory, newest), fork - segmentStart),
+      embeddedLsnAt(join(walDirectory, name), fork - segmentStart),
     ])
-    // The second test is for a newest file that a WAL receiver has only begun, and that does not reach the fork yet.
-    if (other === own || (other >= begin && other <= fork + 8)) return null
+    // The answer is ambiguous if the older file has real WAL past the fork. It then stores the same LSN there as the
+    // newest file, or at least a plausible one. The latter covers a newest file that a WAL receiver has only begun, and
+    // that does not reach the fork yet.
+    if (inOlder === inNewest || (inOlder >= segmentStart && inOlder <= fork + 8)) return null
   }
   // The first segment of a timeline begins with a copy of its parent's WAL.
-  return history.find(({ switchpoint }) => switchpoint >= replayed)?.timeline ?? last
+  return history.find(({ switchpoint }) => switchpoint >= replayed)?.timeline ?? newestTimeline
 }
 
 const timelineOf = (file: string): Timeline => timeline(Number.parseInt(file.slice(0, 8), 16))

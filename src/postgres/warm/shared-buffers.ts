@@ -2,11 +2,12 @@ import { type Budget, budgetOf, type Clock } from '../../ports/clock.ts'
 import { failureText, type SqlConnection, textColumn } from '../connection/sql.ts'
 import { type HotFile, runsOf } from './hot-blocks.ts'
 
-/*
- * Before a switchover, a candidate copies the hot blocks into shared_buffers, in the databases that have pg_prewarm.
+/**
+ * Before a switchover, a candidate loads the blocks that the primary has in its shared_buffers (the hot blocks) into
+ * its own, in the databases that have pg_prewarm.
  *
- * Invariant: replay waits for one call of pg_prewarm at most. A call is a transaction of its own on one relation, which the server ends by itself
- * after CALL_LIMIT_MS. Between two calls the session has no lock, snapshot or pin.
+ * Invariant: replay waits for one call of pg_prewarm at most. A call is a transaction of its own on one relation, which
+ * the server ends by itself after CALL_LIMIT_MS. Between two calls the session has no lock, snapshot or pin.
  */
 
 const CALL_LIMIT_MS = 250
@@ -33,7 +34,7 @@ const EXTENSION = `SELECT quote_ident(nspname) AS schema, (SELECT rolsuper FROM 
 FROM pg_extension JOIN pg_namespace n ON n.oid = extnamespace WHERE extname = 'pg_prewarm'`
 
 /** The relation may be shorter here than on the primary, or gone. */
-const call = (schema: string): string => `SELECT sum(
+const prewarmSql = (schema: string): string => `SELECT sum(
   ${schema}.pg_prewarm(relation, 'buffer'::text, $3::text, first, least(last, blocks - 1)))::int8 AS blocks
 FROM pg_filenode_relation($1, $2) relation,
   LATERAL (SELECT pg_relation_size(relation, $3::text) / current_setting('block_size')::int8 AS blocks OFFSET 0) size,
@@ -43,7 +44,7 @@ export interface Prewarming {
   readonly clock: Clock
   /** Opens a superuser's session with `PREWARM_OPTIONS` that does not reconnect. Without `database` it uses the agent's own database. */
   readonly session: (database?: string) => SqlConnection
-  /** Asked before each call. */
+  /** Whether to continue. It is asked before each call of pg_prewarm. */
   readonly goesOn: () => boolean
   readonly signal: AbortSignal
 }
@@ -108,7 +109,7 @@ async function loadDatabase(
     for (const ranges of callsFor(entries, segment * parts.segmentBlocks)) {
       if (done.blocks >= parts.buffers || !parts.goesOn()) return failures[0] ?? null
       const bounds = [ranges.map(({ first }) => first), ranges.map(({ last }) => last)]
-      const outcome = await session.query(call(schema), [...identity, ...bounds], budget(parts))
+      const outcome = await session.query(prewarmSql(schema), [...identity, ...bounds], budget(parts))
       if (outcome.kind === 'rows') done.blocks += Number(outcome.rows[0]?.['blocks'] ?? 0)
       else if (failures.push(failureText(outcome)) === FAILURES_MAX || outcome.kind === 'unreachable')
         return failures[0] ?? null

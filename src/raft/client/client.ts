@@ -23,7 +23,7 @@ export type AskOutcome =
   | { readonly kind: 'nobody'; readonly reason: string }
 
 const ATTEMPT_MS = 2500
-const AGAIN_PAUSE_MS = 100
+const RETRY_PAUSE_MS = 100
 
 /** Reads and writes a group's keys from outside the group. It tries the members in turn, and stays with the one that answers. */
 export class RaftClient implements KeyAccess {
@@ -60,8 +60,8 @@ export class RaftClient implements KeyAccess {
         if (answer.kind === 'result') return answer
         reason = answer.reason
       } else reason = asked.reason
-      this.#next()
-      await this.#deps.clock.sleep(AGAIN_PAUSE_MS, budget.signal)
+      this.#preferNextMember()
+      await this.#deps.clock.sleep(RETRY_PAUSE_MS, budget.signal)
     }
     return { kind: 'unknown', reason: `raft: ${reason}` }
   }
@@ -76,8 +76,8 @@ export class RaftClient implements KeyAccess {
         const { failed } = asked.body
         reason = typeof failed === 'string' ? failed : 'the answer cannot be understood'
       } else reason = asked.reason
-      this.#next()
-      await this.#deps.clock.sleep(AGAIN_PAUSE_MS, budget.signal)
+      this.#preferNextMember()
+      await this.#deps.clock.sleep(RETRY_PAUSE_MS, budget.signal)
     }
     return { kind: 'unknown', reason: `raft: ${reason}` }
   }
@@ -90,7 +90,7 @@ export class RaftClient implements KeyAccess {
       const outcome = await this.askAt(address, request, budget)
       if (outcome.kind === 'answer') return outcome
       reasons.add(outcome.reason)
-      this.#next()
+      this.#preferNextMember()
     }
     return { kind: 'nobody', reason: [...reasons].join('; ') || 'no time left' }
   }
@@ -108,7 +108,7 @@ export class RaftClient implements KeyAccess {
     return this.#mesh.close()
   }
 
-  #next(): void {
+  #preferNextMember(): void {
     this.#preferred = (this.#preferred + 1) % Math.max(1, this.#addresses.length)
   }
 

@@ -101,7 +101,11 @@ export class Feed {
     if (index >= this.#snapshotIndex) this.#snapshotTicksLeft = 0
   }
 
-  /** @returns whether the rejection moved the window, so that the follower needs another message */
+  /**
+   * Moves the window back after the follower has rejected the append that follows `index`. `hint` and `hintTerm` name
+   * the follower's last entry that may still agree with the leader's log.
+   * @returns whether the window has moved, so that the follower needs another message
+   */
   goBack({ index, hint, hintTerm }: Body & { kind: 'append-rejected' }): boolean {
     if (this.#snapshotTicksLeft > 0 || index < this.#start) return false
     if (index > this.#start && this.#hasGoneBack) return false

@@ -14,7 +14,7 @@ import type { Learned, Message, MessageKind, Write } from './types.ts'
  * These messages may be sent before the sync, because they promise nothing about the sender's log. So a leader replicates while it writes its
  * own copy.
  */
-const EARLY: ReadonlySet<MessageKind> = new Set([
+const SENDABLE_BEFORE_SYNC: ReadonlySet<MessageKind> = new Set([
   'append',
   'heartbeat',
   'snapshot',
@@ -37,7 +37,7 @@ export function* flush(state: State, send: (message: Message) => void): Generato
   state.reads = []
 
   // After a crash, a term that is not on the disk yet could be used twice, so nothing is sent before it is synced.
-  const isEarly = ({ body }: Message): boolean => isTermSaved && EARLY.has(body.kind)
+  const isEarly = ({ body }: Message): boolean => isTermSaved && SENDABLE_BEFORE_SYNC.has(body.kind)
   for (const message of outbox) if (isEarly(message)) send(message)
   if (needsDisk) yield { snapshot, entries, hardState: isTermSaved ? null : hardState }
   for (const message of outbox) if (!isEarly(message)) send(message)

@@ -29,7 +29,7 @@ export interface Survey {
   readonly successor: Successor | null
   /** What the member's agent says about its data. `null` for a witness. */
   readonly host: Json
-  /** `isLeased` means that the key would have expired with its writer's lease. */
+  /** This member's copy of the DCS keys. `isLeased` means that the key would have expired with its writer's lease. */
   readonly keys: readonly { readonly key: string; readonly value: string; readonly isLeased: boolean }[]
 }
 

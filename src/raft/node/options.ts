@@ -5,7 +5,7 @@ import type { Log } from '../../ports/log.ts'
 import type { RaftHost } from '../../ports/raft-host.ts'
 import type { TlsPaths } from '../transport/tls-files.ts'
 
-/** A member of a group as its operator describes it. */
+/** The configuration of one member of the built-in Raft. */
 export interface NodeOptions {
   /** The other members reach this one at this `host:port`. */
   readonly selfAddress: string

@@ -7,12 +7,12 @@ import type { Clock } from '../../ports/clock.ts'
 import type { Members } from './members.ts'
 
 /** DNS is asked only this often while a member answers, because that member names the others. */
-const HEARD_MS = 10_000
+const SLOW_LOOKUP_MS = 10_000
 /** DNS is asked this often while no member answers. */
-const UNHEARD_MS = 500
+const FAST_LOOKUP_MS = 500
 
 /** After this many DNS lookups with no member answering, the addresses are also tried with `https`, because the members may have switched to TLS. */
-const TLS_AFTER = 4
+const TLS_AFTER_LOOKUPS = 4
 
 /**
  * Makes the router poll every address that the host name of `url` resolves to, until the signal aborts. If a cluster's only member comes back
@@ -25,15 +25,15 @@ export async function discover(
   signal: AbortSignal,
 ): Promise<void> {
   const { protocol, hostname, port } = new URL(url)
-  let unheard = 0
+  let lookupsWithoutAnswer = 0
   while (!signal.aborted) {
     const addresses = await lookup(hostname, { all: true }).catch(() => [])
     if (signal.aborted) return
-    const schemes = unheard >= TLS_AFTER && port !== '' ? [protocol, 'https:'] : [protocol]
+    const schemes = lookupsWithoutAnswer >= TLS_AFTER_LOOKUPS && port !== '' ? [protocol, 'https:'] : [protocol]
     const hosts = addresses.map(({ address, family }) => (family === 6 ? `[${address}]` : address))
     members.found(schemes.flatMap((scheme) => hosts.map((host) => `${scheme}//${host}:${port}`)))
-    unheard = members.seen.some(({ isHeard }) => isHeard) ? 0 : unheard + 1
-    await clock.sleep(unheard === 0 ? HEARD_MS : UNHEARD_MS, signal)
+    lookupsWithoutAnswer = members.seen.some(({ isHeard }) => isHeard) ? 0 : lookupsWithoutAnswer + 1
+    await clock.sleep(lookupsWithoutAnswer === 0 ? SLOW_LOOKUP_MS : FAST_LOOKUP_MS, signal)
   }
 }
 

@@ -8,12 +8,12 @@ import type { Clock } from '../../ports/clock.ts'
  */
 const SCRIPT =
   'sleep "$1"; [ "$(cat "/proc/$2/comm" 2>/dev/null)" = pgbouncer ] && kill -HUP "$2" && sleep 0.1 && kill -USR2 "$2"'
-const NAME = 'matriarch-let-go'
+const SCRIPT_NAME = 'matriarch-let-go'
 /**
  * The script waits this long before it resumes the pooler. That gives systemd time to start the next router, which knows better where clients
  * should go.
  */
-const LEFT_S = 10
+const RESUME_AFTER_S = 10
 const RENEW_MS = 3000
 
 /**
@@ -56,9 +56,9 @@ export class DeadMan {
   /** Cancels the script, once the clients have been released. */
   disarm(): void {
     this.#armed.abort()
-    const before = this.#child
+    const previousScript = this.#child
     this.#child = null
-    this.#end(before)
+    this.#killScript(previousScript)
   }
 
   async #keepRenewing(pid: number, signal: AbortSignal): Promise<void> {
@@ -70,33 +70,33 @@ export class DeadMan {
   }
 
   #renew(pid: number): void {
-    const before = this.#child
-    const args = ['-c', SCRIPT, NAME, String(LEFT_S), String(pid), this.#socket]
+    const previousScript = this.#child
+    const args = ['-c', SCRIPT, SCRIPT_NAME, String(RESUME_AFTER_S), String(pid), this.#socket]
     this.#child = spawn('/bin/sh', args, { detached: true, stdio: 'ignore' })
     this.#child.once('error', () => undefined)
     this.#child.unref()
-    this.#end(before)
+    this.#killScript(previousScript)
   }
 
-  #end(before: ChildProcess | null): void {
-    endGroup(before?.pid)
+  #killScript(previousScript: ChildProcess | null): void {
+    killProcessGroup(previousScript?.pid)
     if (this.#hasSearched) return
     this.#hasSearched = true
-    void this.#endThoseLeftBehind()
+    void this.#killOrphanedScripts()
   }
 
-  async #endThoseLeftBehind(): Promise<void> {
+  async #killOrphanedScripts(): Promise<void> {
     for (const entry of await readdir('/proc').catch(() => [])) {
       if (!/^\d+$/.test(entry)) continue
       // A process may exit while the list is read.
       const words = (await readFile(`/proc/${entry}/cmdline`, 'utf8').catch(() => '')).split('\0')
-      const isOne = words[3] === NAME && words[6] === this.#socket
-      if (isOne && Number(entry) !== this.#child?.pid) endGroup(Number(entry))
+      const isResumeScript = words[3] === SCRIPT_NAME && words[6] === this.#socket
+      if (isResumeScript && Number(entry) !== this.#child?.pid) killProcessGroup(Number(entry))
     }
   }
 }
 
-function endGroup(pid: number | undefined): void {
+function killProcessGroup(pid: number | undefined): void {
   if (pid === undefined) return
   try {
     process.kill(-pid, 'SIGKILL')

@@ -27,12 +27,12 @@ export async function withPrivateServer(
   const options = `-c listen_addresses='' -c unix_socket_directories='${socketDir}' -c port=${port} -c archive_mode=off -c max_logical_replication_workers=0 ${flags}`
   const started = await pgCtl('-l', logFile, '-o', options, 'start')
   if (started.kind === 'failed') return (await firstError([logFile])) ?? started.reason
-  const endToo = (): boolean => signalCopy(dataDir, 'SIGQUIT')
-  process.prependOnceListener('exit', endToo)
+  const stopServerOnExit = (): boolean => signalCopy(dataDir, 'SIGQUIT')
+  process.prependOnceListener('exit', stopServerOnExit)
   try {
     await work()
   } finally {
-    process.removeListener('exit', endToo)
+    process.removeListener('exit', stopServerOnExit)
     await runTool([join(binDir, 'pg_ctl'), '-D', dataDir, '-w', '-m', 'fast', 'stop'], {
       limitMs: START_MS,
       signal: new AbortController().signal,

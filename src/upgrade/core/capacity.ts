@@ -1,6 +1,7 @@
-/*
- * Checks before an upgrade that the server's limits suffice: slots, WAL senders, workers, replication origins and locks. Each `of…` function returns
- * findings for `upgrade check`, in which `stops` is an error and `differs` a warning.
+/**
+ * Checks before an upgrade that the server's limits suffice: slots, WAL senders, workers, replication origins and
+ * locks. The functions return findings for `upgrade check`, in which `stops` makes an error and `differs` a warning.
+ * Their first argument is the database, or `null` for the whole cluster.
  */
 import { configuredLocks, MAX_LOCKS, needsMoreLocks } from '../../cluster/settings/lock-table.ts'
 import type { JsonObject } from '../../cluster/text/json.ts'
@@ -15,7 +16,7 @@ export const ORIGINS = 'max_active_replication_origins'
 export const ORIGINS_FROM = 18
 const DEFAULT_ORIGINS = 10
 /** The number of WAL senders that the base backup for the new cluster needs. */
-const OWN_SENDERS = 2
+const BASE_BACKUP_SENDERS = 2
 /**
  * Replication origins beyond one for each subscription. The initial copy of a table that is added to a subscription later needs an origin of its own.
  */
@@ -30,15 +31,15 @@ export function ofCapacity(source: SourceFacts): readonly Finding[] {
   if (slots < wanted)
     found.push(
       stops(null, `${count(slots, 'replication slot is', 'replication slots are')} free, the upgrade needs ${wanted}`, [
-        raise('max_replication_slots', source.usedSlots + wanted),
+        raiseAdvice('max_replication_slots', source.usedSlots + wanted),
       ]),
     )
-  if (senders < wanted + OWN_SENDERS)
+  if (senders < wanted + BASE_BACKUP_SENDERS)
     found.push(
       stops(
         null,
-        `${count(senders, 'wal sender is', 'wal senders are')} free, the upgrade needs ${wanted + OWN_SENDERS}`,
-        [raise('max_wal_senders', source.usedSenders + wanted + OWN_SENDERS)],
+        `${count(senders, 'wal sender is', 'wal senders are')} free, the upgrade needs ${wanted + BASE_BACKUP_SENDERS}`,
+        [raiseAdvice('max_wal_senders', source.usedSenders + wanted + BASE_BACKUP_SENDERS)],
       ),
     )
   return [...found, ...ofFollower(source, wanted)]
@@ -53,8 +54,10 @@ export function ofFollower(server: Capacity, databases: number): readonly Findin
     [ORIGINS, server.maxOrigins ?? databases, databases],
   ] as const
   return limits
-    .filter(([, is, needed]) => is < needed)
-    .map(([name, is, needed]) => stops(null, `${name} is ${is}, the upgrade needs ${needed}`, [raise(name, needed)]))
+    .filter(([, current, needed]) => current < needed)
+    .map(([name, current, needed]) =>
+      stops(null, `${name} is ${current}, the upgrade needs ${needed}`, [raiseAdvice(name, needed)]),
+    )
 }
 
 /** Returns the value of `ORIGINS` for a server with this many subscriptions. */
@@ -66,12 +69,12 @@ export function originsFor(subscriptions: number): number {
 export function ofOriginsInPlace(source: SourceFacts, target: TargetFacts, parameters: JsonObject): readonly Finding[] {
   if (source.maxOrigins !== null || target.major < ORIGINS_FROM) return []
   const needed = source.databases.reduce((sum, { subscriptions }) => sum + subscriptions.count, 0)
-  const then = parseInteger(parameters[ORIGINS]) ?? DEFAULT_ORIGINS
-  if (then >= needed) return []
+  const newLimit = parseInteger(parameters[ORIGINS]) ?? DEFAULT_ORIGINS
+  if (newLimit >= needed) return []
   return [
     stops(
       null,
-      `${ORIGINS} would be ${then} on PostgreSQL ${target.major}, and the cluster has ${needed} subscriptions`,
+      `${ORIGINS} would be ${newLimit} on PostgreSQL ${target.major}, and the cluster has ${needed} subscriptions`,
       [`Set postgresql.parameters.${ORIGINS} to ${originsFor(needed)}. The agents apply it only to the new version`],
     ),
   ]
@@ -95,6 +98,6 @@ export function ofLocksInPlace(source: SourceFacts, target: TargetFacts, paramet
   ]
 }
 
-function raise(name: string, value: number): string {
+function raiseAdvice(name: string, value: number): string {
   return `Set ${name} to ${value} or more, then restart the members`
 }

@@ -78,8 +78,8 @@ END $publication$`,
 /** @returns the databases whose slot does not exist yet */
 export async function missingSlots(server: Server, slots: Slots): Promise<readonly string[]> {
   const rows = await server.rows(MAINTENANCE_DATABASE, 'SELECT slot_name FROM pg_catalog.pg_replication_slots')
-  const there = new Set(rows.map(([name]) => name))
-  return Object.entries(slots).flatMap(([database, slot]) => (there.has(slot) ? [] : [database]))
+  const existing = new Set(rows.map(([name]) => name))
+  return Object.entries(slots).flatMap(([database, slot]) => (existing.has(slot) ? [] : [database]))
 }
 
 /**
@@ -129,8 +129,8 @@ export async function setPassword(server: Server, password: string): Promise<voi
 /** @returns the databases that have no subscription yet */
 export async function unsubscribed(server: Server, slots: Slots): Promise<readonly string[]> {
   const sql = `SELECT datname FROM pg_catalog.pg_subscription JOIN pg_catalog.pg_database ON pg_database.oid = subdbid WHERE subname = '${NAME}'`
-  const there = new Set((await server.rows(MAINTENANCE_DATABASE, sql)).map(([name]) => name))
-  return Object.keys(slots).filter((database) => !there.has(database))
+  const existing = new Set((await server.rows(MAINTENANCE_DATABASE, sql)).map(([name]) => name))
+  return Object.keys(slots).filter((database) => !existing.has(database))
 }
 
 /**
@@ -195,7 +195,7 @@ export async function setHosts(server: Server, slots: Slots, hosts: Hosts['hosts
   const body = `DECLARE known text; wanted text; BEGIN
   SELECT subconninfo INTO known FROM pg_catalog.pg_subscription JOIN pg_catalog.pg_database ON pg_database.oid = subdbid
     WHERE subname = '${NAME}' AND datname = current_database();
-  wanted := ${quoteLiteral(keywords(addressWords(hosts)))} || substring(known FROM ' dbname=.*');
+  wanted := ${quoteLiteral(printConninfo(addressKeywords(hosts)))} || substring(known FROM ' dbname=.*');
   IF wanted <> known THEN EXECUTE format('ALTER SUBSCRIPTION ${NAME} CONNECTION %L', wanted); END IF;
 END`
   for (const database of Object.keys(slots)) await server.rows(database, `DO ${quoteLiteral(body)}`)
@@ -269,23 +269,23 @@ export async function removeTraces(server: Server): Promise<void> {
 /** The string names all members, so that the subscription finds the primary by itself after a failover. */
 function connectionString(database: string, { hosts, password, security = {} }: Hosts): string {
   // The client certificate is left out, because it names another user.
-  const { sslcert: _cert, sslkey: _key, sslpassword: _passphrase, ...demands } = security
-  return keywords({
-    ...addressWords(hosts),
+  const { sslcert: _cert, sslkey: _key, sslpassword: _passphrase, ...securityKeywords } = security
+  return printConninfo({
+    ...addressKeywords(hosts),
     dbname: database,
     user: NAME,
     password,
     target_session_attrs: 'read-write',
     connect_timeout: '5',
-    ...demands,
+    ...securityKeywords,
   })
 }
 
-function addressWords(hosts: Hosts['hosts']): Readonly<Record<string, string>> {
+function addressKeywords(hosts: Hosts['hosts']): Readonly<Record<string, string>> {
   return { host: hosts.map(({ host }) => host).join(','), port: hosts.map(({ port }) => port).join(',') }
 }
 
-function keywords(words: Readonly<Record<string, string>>): string {
+function printConninfo(words: Readonly<Record<string, string>>): string {
   const quoted = Object.entries(words).map(
     ([name, value]) => `${name}='${value.replaceAll(/[\\']/g, (character) => `\\${character}`)}'`,
   )

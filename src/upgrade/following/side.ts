@@ -79,10 +79,10 @@ export async function acceptLeader(server: Server): Promise<void> {
  * @param value an SQL expression
  */
 export async function note(server: Server, key: string, value: string): Promise<void> {
-  await server.rows(MAINTENANCE_DATABASE, noteSql(key, value))
+  await server.rows(MAINTENANCE_DATABASE, storeInCommentSql(key, value))
 }
 
-function noteSql(key: string, value: string): string {
+function storeInCommentSql(key: string, value: string): string {
   return `DO ${quoteLiteral(`BEGIN
   PERFORM ${SIDE_LOCK};
   EXECUTE format('COMMENT ON ROLE ${UPGRADE_ROLE} IS %L', ${SIDE_COMMENT}::jsonb || jsonb_build_object('${key}', ${value}));
@@ -106,7 +106,7 @@ export async function setSide(server: Server, { step, isOpen }: SideState): Prom
 
 /** A role that may read any file is taken for the agents' pg_rewind user, which standbys need even while the cluster is closed to clients. */
 const READS_FILES = `pg_catalog.has_function_privilege(oid, 'pg_catalog.pg_read_binary_file(text, bigint, bigint, boolean)', 'EXECUTE')`
-const AGENTS = `SELECT pg_catalog.array_agg(pg_catalog.makeaclitem(oid, 10, 'CONNECT', false)) FROM pg_catalog.pg_roles
+const AGENTS_ACL = `SELECT pg_catalog.array_agg(pg_catalog.makeaclitem(oid, 10, 'CONNECT', false)) FROM pg_catalog.pg_roles
   WHERE NOT rolsuper AND ${READS_FILES}`
 
 /**
@@ -115,11 +115,11 @@ const AGENTS = `SELECT pg_catalog.array_agg(pg_catalog.makeaclitem(oid, 10, 'CON
  * The launcher of pg_cron counts as a client, because it would go on writing to cron.job_run_details, where the rows of the other cluster arrive.
  * Once terminated, the launcher is restarted each second, and fails at its first write for as long as this cluster is closed to clients.
  */
-const CLIENTS = `backend_type ~ '^(client backend|pg_cron)' AND pid <> pg_catalog.pg_backend_pid()
+const IS_CLIENT_SESSION = `backend_type ~ '^(client backend|pg_cron)' AND pid <> pg_catalog.pg_backend_pid()
   AND NOT (application_name ~ '^(Patroni |matriarch)' AND usesysid IN (SELECT oid FROM pg_catalog.pg_roles WHERE ${READS_FILES}))`
 
 /** Databases that their owners have made read-only. */
-const READ_ONLY = `SELECT jsonb_agg(datname) FROM pg_catalog.pg_db_role_setting JOIN pg_catalog.pg_database ON oid = setdatabase
+const READ_ONLY_DATABASES = `SELECT jsonb_agg(datname) FROM pg_catalog.pg_db_role_setting JOIN pg_catalog.pg_database ON oid = setdatabase
   WHERE setrole = 0 AND EXISTS (SELECT FROM unnest(setconfig) AS setting WHERE setting ~* '^default_transaction_read_only=(on|[ty1])')`
 
 /**
@@ -128,7 +128,7 @@ const READ_ONLY = `SELECT jsonb_agg(datname) FROM pg_catalog.pg_db_role_setting 
  * @throws {ServerRefused}
  */
 export async function carryRights(open: Server, closed: Server): Promise<void> {
-  const sql = `SELECT encode(convert_to(jsonb_object_agg(datname, datacl::text)::text, 'UTF8'), 'hex'), (${READ_ONLY}) FROM pg_catalog.pg_database
+  const sql = `SELECT encode(convert_to(jsonb_object_agg(datname, datacl::text)::text, 'UTF8'), 'hex'), (${READ_ONLY_DATABASES}) FROM pg_catalog.pg_database
     WHERE datallowconn AND (${SIDE_COMMENT}::jsonb->>'open')::boolean`
   const [row] = await open.rows(MAINTENANCE_DATABASE, sql)
   if (!row?.[0]) return
@@ -147,8 +147,9 @@ export async function attemptOf(server: Server): Promise<string | null> {
 }
 
 /**
- * Builds the SQL that opens or closes the cluster for clients. The ACL of each database is saved and restored as a whole, so that it comes back
- * exactly as it was.
+ * Builds the SQL that opens or closes the cluster for clients. The ACL of each database is saved and restored as a
+ * whole, so that it comes back exactly as it was. In the SQL, `known` is the JSON of the role's comment, `kept` the
+ * saved ACLs, `base` one database, and `leads` the recorded timeline.
  */
 function sideSql({ step, isOpen }: SideState): string {
   return `DO $upgrade$
@@ -162,7 +163,7 @@ BEGIN
   kept := coalesce(known->'rights', '{}');
   leads := (known->>'timeline')::int;
   IF (known->>'open')::boolean <> ${isOpen} THEN
-    IF NOT ${isOpen} THEN known := known || jsonb_build_object('read_only', (${READ_ONLY})); END IF;
+    IF NOT ${isOpen} THEN known := known || jsonb_build_object('read_only', (${READ_ONLY_DATABASES})); END IF;
     FOR base IN SELECT oid, datname, datacl FROM pg_catalog.pg_database WHERE datallowconn ORDER BY datname LOOP
       IF ${isOpen} THEN
         IF kept ? base.datname THEN
@@ -172,13 +173,13 @@ BEGIN
         EXECUTE format('ALTER DATABASE %I RESET default_transaction_read_only', base.datname);
       ELSE
         kept := kept || jsonb_build_object(base.datname, base.datacl::text);
-        UPDATE pg_catalog.pg_database SET datacl = coalesce((${AGENTS}), '{}') WHERE oid = base.oid;
+        UPDATE pg_catalog.pg_database SET datacl = coalesce((${AGENTS_ACL}), '{}') WHERE oid = base.oid;
         EXECUTE format('ALTER DATABASE %I SET default_transaction_read_only = on', base.datname);
         EXECUTE format('ALTER ROLE ${UPGRADE_ROLE} IN DATABASE %I SET default_transaction_read_only = off', base.datname);
       END IF;
     END LOOP;
   END IF;
-  IF NOT ${isOpen} THEN PERFORM pg_catalog.pg_terminate_backend(pid) FROM pg_catalog.pg_stat_activity WHERE ${CLIENTS}; END IF;
+  IF NOT ${isOpen} THEN PERFORM pg_catalog.pg_terminate_backend(pid) FROM pg_catalog.pg_stat_activity WHERE ${IS_CLIENT_SESSION}; END IF;
   EXECUTE format('COMMENT ON ROLE ${UPGRADE_ROLE} IS %L', known || jsonb_build_object(
     'step', ${step}, 'open', ${isOpen}, 'rights', kept, 'timeline', coalesce(leads, ${TIMELINE})));
 END $upgrade$`
@@ -208,7 +209,7 @@ export async function lastPosition(server: Server, step: number): Promise<string
   // pg_stat_activity, so in this order one of the two checks sees it.
   const sql = `SELECT CASE
     WHEN EXISTS (SELECT FROM pg_catalog.pg_locks WHERE classid = 'pg_database'::regclass AND locktype = 'object' AND mode = 'RowExclusiveLock') THEN NULL
-    WHEN (SELECT count(pg_catalog.pg_terminate_backend(pid)) FROM pg_catalog.pg_stat_activity WHERE ${CLIENTS}) > 0 THEN NULL
+    WHEN (SELECT count(pg_catalog.pg_terminate_backend(pid)) FROM pg_catalog.pg_stat_activity WHERE ${IS_CLIENT_SESSION}) > 0 THEN NULL
     WHEN (${SIDE_COMMENT}::jsonb->>'step')::bigint = ${step} AND NOT (${SIDE_COMMENT}::jsonb->>'open')::boolean
       AND NOT EXISTS (SELECT FROM pg_catalog.pg_prepared_xacts)
     THEN pg_catalog.pg_logical_emit_message(true, '${UPGRADE_ROLE}', '')::text END AS position`
@@ -216,8 +217,8 @@ export async function lastPosition(server: Server, step: number): Promise<string
   if (position === null) return null
   // Commits after `closed_lsn` count as writes that bypassed the replication. The LSN is saved with an asynchronous commit, so that clients do not
   // wait for it. The next step of the cutover or rollback flushes that commit.
-  const noted = noteSql('closed_lsn', `greatest('${position}', ${notedLsn('closed_lsn')})`)
-  await server.rows(MAINTENANCE_DATABASE, `SET LOCAL synchronous_commit = off; ${noted}`)
+  const storeClosedLsn = storeInCommentSql('closed_lsn', `greatest('${position}', ${notedLsn('closed_lsn')})`)
+  await server.rows(MAINTENANCE_DATABASE, `SET LOCAL synchronous_commit = off; ${storeClosedLsn}`)
   return position
 }
 

@@ -1,5 +1,6 @@
-// The checks that the leader makes before it stops the primary. `matriarchctl` has checked on another host, perhaps long ago, and the Kubernetes
-// operator does not check at all.
+// The checks that the leader makes before it stops the primary for an upgrade in place (pg_upgrade). They are repeated
+// here because `matriarchctl` has checked on another host, perhaps long ago, and the Kubernetes operator does not check
+// at all.
 import type { JsonObject } from '../../cluster/text/json.ts'
 import { inspectSource } from '../check/inspect.ts'
 import type { Login } from '../check/schema-trial.ts'
@@ -23,10 +24,10 @@ export async function checkCluster(
   { login, parameters }: { readonly login: Login | null; readonly parameters: JsonObject },
   signal: AbortSignal,
 ): Promise<string | null> {
-  const patient = withDedicatedSession(server)
-  const source = await inspectSource(patient)
-  const facts = await targetFacts(patient, target, login && { login, workDir: place.path }, signal)
-  refuseBlockers(findingsInPlace(source, facts, { slots: await carriedSlots(patient), parameters }))
+  const dedicated = withDedicatedSession(server)
+  const source = await inspectSource(dedicated)
+  const facts = await targetFacts(dedicated, target, login && { login, workDir: place.path }, signal)
+  refuseBlockers(findingsInPlace(source, facts, { slots: await carriedSlots(dedicated), parameters }))
   return facts.kind === 'installed' && facts.trial?.kind === 'impossible' ? facts.trial.reason : null
 }
 

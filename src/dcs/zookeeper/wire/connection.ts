@@ -20,7 +20,7 @@ export type Reply =
       readonly kind: 'reply'
       /** The error code; 0 if there is none. */
       readonly fault: number
-      /** The last change that the server knew of. */
+      /** ZooKeeper's transaction ID of the last change that the server knew of. */
       readonly zxid: bigint
       readonly body: JuteReader
       readonly sentAt: Instant
@@ -32,7 +32,7 @@ export type Opened =
   | { readonly kind: 'open'; readonly connection: Connection; readonly welcome: Welcome; readonly sentAt: Instant }
   | { readonly kind: 'failed'; readonly reason: string }
 
-interface Waiting {
+interface PendingRequest {
   readonly xid: number
   readonly sentAt: Instant
   readonly answer: (reply: Reply) => void
@@ -44,7 +44,10 @@ interface Deps {
   readonly onAnswer?: (from: Connection, zxid: bigint, sentAt: Instant) => void
 }
 
-/** The reserved xids, which belong to no ordinary request. */
+/**
+ * An xid is the number by which an answer names its request. These xids are reserved, and belong to no ordinary
+ * request.
+ */
 const XID = { event: -1, ping: -2, auth: -4 } as const
 
 /** One connection to one server. Answers come in the order of the requests, and the first malformed one closes the connection. */
@@ -58,11 +61,11 @@ export class Connection {
   readonly #watchers = new Set<(path: string) => void>()
   readonly #frames = new Frames()
   readonly #end = new AbortController()
-  #waiting: Waiting[] = []
+  #pendingRequests: PendingRequest[] = []
   #pings: Instant[] = []
-  #auth: Waiting | null = null
+  #auth: PendingRequest | null = null
   #lastXid = 0
-  #welcomed: ((welcome: Welcome) => void) | null = null
+  #onWelcome: ((welcome: Welcome) => void) | null = null
 
   private constructor(socket: Socket, server: string, { clock, onAnswer }: Deps) {
     this.#socket = socket
@@ -83,9 +86,9 @@ export class Connection {
   ): Promise<Opened> {
     const { clock, budget } = deps
     const server = `${name.includes(':') ? `[${name}]` : name}:${port}`
-    const expected = isIP(name) === 0 ? { servername: name } : {}
+    const serverName = isIP(name) === 0 ? { servername: name } : {}
     const place = { host: address, port }
-    const socket = tls ? connectSecure({ ...tls, ...expected, ...place }) : connectPlain(place)
+    const socket = tls ? connectSecure({ ...tls, ...serverName, ...place }) : connectPlain(place)
     socket.setNoDelay(true)
     const connection = new Connection(socket, server, deps)
     let sentAt = clock.now()
@@ -94,7 +97,7 @@ export class Connection {
       socket.write(hello(greeting))
     })
     const welcome = await new Promise<Welcome | null>((resolve) => {
-      connection.#welcomed = resolve
+      connection.#onWelcome = resolve
       connection.gone.addEventListener('abort', () => resolve(null), { once: true })
       const giveUp = (): void => connection.close('no answer in time')
       if (budget.signal.aborted) giveUp()
@@ -111,7 +114,7 @@ export class Connection {
 
   /** Since when the server owes an answer; `null`: it owes none. */
   get owesSince(): Instant | null {
-    const owed = [this.#waiting[0]?.sentAt, this.#pings[0], this.#auth?.sentAt].filter((at) => at !== undefined)
+    const owed = [this.#pendingRequests[0]?.sentAt, this.#pings[0], this.#auth?.sentAt].filter((at) => at !== undefined)
     return owed.length > 0 ? (Math.min(...owed) as Instant) : null
   }
 
@@ -125,7 +128,7 @@ export class Connection {
   call(type: number, body: Buffer, budget: Budget): Promise<Reply> {
     if (budget.signal.aborted) return Promise.resolve({ kind: 'lost', reason: 'no time is left', sent: false })
     this.#lastXid = (this.#lastXid % 0x7ffffff0) + 1
-    return this.#send(this.#lastXid, type, body, budget, (waiting) => this.#waiting.push(waiting))
+    return this.#send(this.#lastXid, type, body, budget, (waiting) => this.#pendingRequests.push(waiting))
   }
 
   /** @returns the answer, without a body */
@@ -147,8 +150,8 @@ export class Connection {
     if (this.ended !== null) return
     this.ended = reason
     this.#socket.destroy()
-    const waiting = this.#auth ? [...this.#waiting, this.#auth] : this.#waiting
-    this.#waiting = []
+    const waiting = this.#auth ? [...this.#pendingRequests, this.#auth] : this.#pendingRequests
+    this.#pendingRequests = []
     for (const { answer } of waiting) {
       answer({ kind: 'lost', reason: `ZooKeeper ${this.server}: ${reason}`, sent: true })
     }
@@ -166,7 +169,7 @@ export class Connection {
     type: number,
     body: Buffer,
     { signal }: Budget,
-    remember: (waiting: Waiting) => void,
+    remember: (waiting: PendingRequest) => void,
   ): Promise<Reply> {
     if (this.ended !== null) return Promise.resolve({ kind: 'lost', reason: this.ended, sent: false })
     return new Promise((resolve) => {
@@ -187,10 +190,10 @@ export class Connection {
     try {
       for (const frame of this.#frames.push(piece)) {
         if (this.ended !== null) return
-        if (this.#welcomed) {
-          this.#welcomed(readWelcome(frame))
-          this.#welcomed = null
-        } else this.#answer(new JuteReader(frame))
+        if (this.#onWelcome) {
+          this.#onWelcome(readWelcome(frame))
+          this.#onWelcome = null
+        } else this.#handleFrame(new JuteReader(frame))
       }
     } catch (error) {
       if (!(error instanceof Malformed)) throw error
@@ -198,7 +201,7 @@ export class Connection {
     }
   }
 
-  #answer(body: JuteReader): void {
+  #handleFrame(body: JuteReader): void {
     const [xid, zxid, fault] = [body.int(), body.long(), body.int()]
     if (xid === XID.event) {
       // The kind of the change and the state of the session are not needed.
@@ -208,13 +211,16 @@ export class Connection {
       for (const watcher of this.#watchers) watcher(path)
       return
     }
-    const sentAt = xid === XID.ping ? this.#pings.shift() : this.#take(xid, { fault, zxid, body })
+    const sentAt = xid === XID.ping ? this.#pings.shift() : this.#resolveRequest(xid, { fault, zxid, body })
     if (sentAt === undefined) throw new Malformed(`an answer to nothing that was asked: ${xid}`)
     if (fault !== FAULT.sessionExpired) this.#onAnswer?.(this, zxid, sentAt)
   }
 
-  #take(xid: number, content: Pick<Extract<Reply, { kind: 'reply' }>, 'fault' | 'zxid' | 'body'>): Instant | undefined {
-    const waiting = xid === XID.auth ? this.#auth : this.#waiting.shift()
+  #resolveRequest(
+    xid: number,
+    content: Pick<Extract<Reply, { kind: 'reply' }>, 'fault' | 'zxid' | 'body'>,
+  ): Instant | undefined {
+    const waiting = xid === XID.auth ? this.#auth : this.#pendingRequests.shift()
     if (xid === XID.auth) this.#auth = null
     if (waiting?.xid !== xid) return undefined
     waiting.answer({ kind: 'reply', sentAt: waiting.sentAt, ...content })

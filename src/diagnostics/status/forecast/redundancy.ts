@@ -1,5 +1,7 @@
 /**
- * Reports missing redundancy in `status`. A cluster that is meant to survive the loss of one host is healthy only if it would survive it now.
+ * Reports missing redundancy in `status`. A cluster that is meant to survive the loss of one host is healthy only if it
+ * would survive it now. Each problem comes with `ways`, the remedies that `status` proposes. A `Layout` describes the
+ * leader, standbys and DCS voters from which the loss of each host is forecast.
  */
 
 import type { Problem } from '../../../cluster/reports/problem.ts'
@@ -71,41 +73,48 @@ export function singleCopy(facts: ClusterFacts): Found | null {
   }
 }
 
-export function missingRedundancy(facts: ClusterFacts, ofMembers: readonly Problem[]): readonly Found[] {
+export function missingRedundancy(facts: ClusterFacts, memberProblems: readonly Problem[]): readonly Found[] {
   const rules = otherAccessRules(facts)
   const layout = layoutOf(facts)
   // An external DCS has an item of its own, and its quorum must not hide another reason why a host is a single point of failure.
-  const ofMembersOnly = layout?.voters?.isExternal ? { ...layout, voters: null } : layout
+  const layoutWithoutExternalDcs = layout?.voters?.isExternal ? { ...layout, voters: null } : layout
   return [
     ...storeProblems(facts, layout),
     ...refusedLogins(facts),
-    ...fatalLosses(facts, ofMembersOnly, ofMembers),
+    ...singlePointProblems(facts, layoutWithoutExternalDcs, memberProblems),
     ...linkProblems(facts),
     ...(rules ? [rules] : []),
   ]
 }
 
 /** Reports single points of failure, unless their cause is already listed: a broken replica, an absent voter, a refused login, or the lack of a successor. */
-function fatalLosses(facts: ClusterFacts, layout: Layout | null, ofMembers: readonly Problem[]): readonly Found[] {
+function singlePointProblems(
+  facts: ClusterFacts,
+  layout: Layout | null,
+  memberProblems: readonly Problem[],
+): readonly Found[] {
   if (!layout || !hearsStore(facts) || !isAsIntended(verdictOf(facts))) return []
   const isBroken = ({ name, report }: SeenMember): boolean =>
     name !== layout.leader &&
     !report?.isStreaming &&
-    ofMembers.some(({ member, severity }) => member === name && severity !== 'note')
+    memberProblems.some(({ member, severity }) => member === name && severity !== 'note')
   if (facts.members.some(isBroken) || absentVoters(facts) || noSuccessor(facts)) return []
   const isSmall = (layout.voters?.total ?? facts.members.length) < 3
-  if (isSmall && !(facts.settings.expectsRedundancy ?? mayHaveBeenLarger(facts, layout))) return []
-  const accept = way('edit_config', 'If the cluster is meant to be this small, set expect_redundancy to false.')
+  if (isSmall && !(facts.settings.expectsRedundancy ?? isMeantToFailOver(facts, layout))) return []
+  const acceptSmallCluster = way(
+    'edit_config',
+    'If the cluster is meant to be this small, set expect_redundancy to false.',
+  )
   const isLockedOut = lockedOutText(facts, layout.leader) !== ''
   const points = singlePointsOfFailure(layout).filter(({ obstacle }) => obstacle !== 'no standby' || !isLockedOut)
   return points.map(({ obstacle, text, todo }) => {
-    const unready = ofMembers.flatMap(({ reason, member }) =>
+    const unready = memberProblems.flatMap(({ reason, member }) =>
       reason === 'not_ready' && member !== layout.leader ? (member ?? []) : [],
     )
     const ways =
       unready.length > 0 && obstacle !== 'no quorum'
         ? [way('wait', `Wait until ${namesText(unready)} ${unready.length === 1 ? 'streams' : 'stream'}.`)]
-        : [...waysToRedundancy(facts, layout, obstacle, todo), ...(isSmall ? [accept] : [])]
+        : [...waysToRedundancy(facts, layout, obstacle, todo), ...(isSmall ? [acceptSmallCluster] : [])]
     return { reason: 'no_redundancy', severity: 'warning', text, ways }
   })
 }
@@ -128,6 +137,6 @@ function waysToRedundancy(
  * Whether the cluster is assumed to want a failover. With the built-in Raft that takes three configured voters. Another DCS records no former
  * members, so there any cluster of more than one member counts.
  */
-function mayHaveBeenLarger({ raftGroup, members }: ClusterFacts, { voters }: Layout): boolean {
+function isMeantToFailOver({ raftGroup, members }: ClusterFacts, { voters }: Layout): boolean {
   return voters ? (raftGroup?.configured?.length ?? 0) >= 3 : members.length > 1
 }

@@ -1,10 +1,10 @@
-/** The texts of the forecast, which `status` and the dashboard share. */
+/** The texts with which `status` and the dashboard forecast what would happen if a host were lost now. */
 import { namesText } from '../../../cluster/text/quantities.ts'
 import type { ClusterState, MemberState } from '../state.ts'
 import type { Witness } from '../store/raft-group.ts'
 
 /** A standby with this share of the primary's hot blocks is as fast as users expect, so its cache is not mentioned. */
-const WARM = 0.9
+const WARM_ENOUGH_RATIO = 0.9
 
 /** The text in the column "Could take over". A "yes" is followed by its caveat, if any, such as a missing logical slot. */
 export function takeoverCell({ takeover, warmRatio }: Pick<MemberState, 'takeover' | 'warmRatio'>): string {
@@ -12,7 +12,8 @@ export function takeoverCell({ takeover, warmRatio }: Pick<MemberState, 'takeove
   if (takeover.unknown !== undefined) return `unknown: ${takeover.unknown}`
   const { can, words, onlyBySwitchover, reservation } = takeover
   if (onlyBySwitchover) return `no: ${reservation ?? words}`
-  const warm = warmRatio === null || warmRatio >= WARM ? '' : ` (cache only ${Math.floor(warmRatio * 100)} % loaded)`
+  const warm =
+    warmRatio === null || warmRatio >= WARM_ENOUGH_RATIO ? '' : ` (cache only ${Math.floor(warmRatio * 100)} % loaded)`
   return can ? `yes${warm}${reservation ? `, but ${reservation}` : ''}` : `no: ${words}`
 }
 
@@ -21,7 +22,10 @@ export function roleCell({ role, ledLast }: Pick<MemberState, 'role' | 'ledLast'
   return ledLast ? 'last leader' : role
 }
 
-/** The cells under Member, Role and State. */
+/**
+ * The cells under Member, Role and State for a voter of the built-in Raft that is not listed as a member, such as a
+ * witness.
+ */
 export function witnessWords({ address, isConnected }: Witness): [name: string, role: string, state: string] {
   return isConnected ? [address, 'witness', 'voting'] : [address, 'Raft voter', 'not connected']
 }

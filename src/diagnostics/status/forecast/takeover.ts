@@ -28,6 +28,7 @@ import { whyNoCommits } from './rehearsal.ts'
 /** Whether this member could become the leader. Scripts read `can` before a switchover. */
 export interface Takeover {
   readonly can: boolean
+  /** The verdict as a phrase, such as "could take over". */
   readonly words: string
   /** It could lead, but only while the present leader's host stays up. */
   readonly onlyBySwitchover?: true
@@ -52,7 +53,7 @@ export function takeoverOf(facts: ClusterFacts, candidate: Prospect): Takeover {
     return { can, words: ONLY_BY_SWITCHOVER + reservation, onlyBySwitchover: true, reservation }
   }
   const unknown =
-    whyUnknown(facts, candidate) ?? (can ? (whoLacksDcs(facts, member) ?? localFault(facts, member)) : null)
+    whyUnknown(facts, candidate) ?? (can ? (whyDcsBlocksTakeover(facts, member) ?? localFault(facts, member)) : null)
   const reservation = can ? (divergenceWords(facts, member) ?? slotWords(facts, member)) : null
   const words = candidateWords(facts, candidate)
   return { can, words, ...(reservation && { reservation }), ...(unknown === null ? {} : { unknown }) }
@@ -64,8 +65,8 @@ function divergenceWords(facts: ClusterFacts, member: string): string | null {
   if (report && hasDiverged(facts, report)) return 'has diverged, and lacks all commits since then'
   // A standby outside the leader's history only *may* have diverged, because a new leader adds its timeline to the history key after its promotion.
   const leader = leaderOf(facts)?.report
-  const isInDoubt = report?.timeline && leader?.inRecovery === false && !followsHistory(facts, report, leader)
-  return isInDoubt ? 'does not stream, and may have diverged' : null
+  const mayHaveDiverged = report?.timeline && leader?.inRecovery === false && !followsHistory(facts, report, leader)
+  return mayHaveDiverged ? 'does not stream, and may have diverged' : null
 }
 
 /**
@@ -86,7 +87,7 @@ function whyUnknown(facts: ClusterFacts, { member, verdict }: Prospect): string 
  * Says whether a takeover would fail because a member cannot reach the DCS. The preview of the election does not check that. The winner needs the DCS
  * for the lock, and in quorum mode the voters need it to follow the winner.
  */
-function whoLacksDcs(facts: ClusterFacts, member: string): string | null {
+function whyDcsBlocksTakeover(facts: ClusterFacts, member: string): string | null {
   if (!hearsStore(facts, member)) return 'it does not reach the DCS'
   if (!hearsStore(facts) || syncMode(facts.settings) !== 'quorum') return null
   const { sync } = facts.view

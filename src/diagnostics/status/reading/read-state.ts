@@ -10,35 +10,39 @@ import { readDatabase } from './database.ts'
 import { Fields } from './fields.ts'
 import { readForecasts, readTakeover, readWitness } from './read-forecast.ts'
 
-/** Reads the cluster state that another agent sends. Returns `null` if the document is something else. */
+/**
+ * Parses the cluster state that an agent compiles for `status` and the dashboard. The agent may be of any release, so a
+ * missing or malformed field gets a default. `teller` is that agent's member. Returns `null` if the document is
+ * something else.
+ */
 export function readState(document: Json | undefined): ClusterState | null {
-  const all = new Fields(document)
-  const [at, teller, scope] = [all.number('at'), all.text('teller'), all.text('scope')]
-  const sentence = all.in('verdict').text('sentence')
+  const root = new Fields(document)
+  const [at, teller, scope] = [root.number('at'), root.text('teller'), root.text('scope')]
+  const sentence = root.in('verdict').text('sentence')
   if (at === null || teller === null || scope === null || sentence === null) return null
-  const settings = all.in('settings')
-  const sync = all.in('sync')
-  const otherSite = readOtherSiteState(all.in('otherSite'))
-  const planned = all.in('planned')
-  const fastFailover = all.text('fastFailover')
-  const rehearsal = readRehearsal(all.in('rehearsal'))
+  const settings = root.in('settings')
+  const sync = root.in('sync')
+  const otherSite = readOtherSiteState(root.in('otherSite'))
+  const planned = root.in('planned')
+  const fastFailover = root.text('fastFailover')
+  const rehearsal = readRehearsal(root.in('rehearsal'))
   const [syncLeader, plannedAt] = [sync.text('leader'), planned.text('at')]
   return {
     at,
     teller,
     scope,
-    verdict: { code: verdictCode(all.in('verdict').text('code')), sentence },
-    problems: withConsequencesListed(all.list('problems', readCause)),
-    ifLeaderIsLost: all.text('ifLeaderIsLost'),
+    verdict: { code: verdictCode(root.in('verdict').text('code')), sentence },
+    problems: withConsequencesListed(root.list('problems', readProblemTree)),
+    ifLeaderIsLost: root.text('ifLeaderIsLost'),
     ...(fastFailover && { fastFailover }),
-    forecasts: readForecasts(all),
+    forecasts: readForecasts(root),
     ...(rehearsal && { rehearsal }),
-    ...(all.flag('lacksFailover') && { lacksFailover: true }),
-    members: all.list('members', readMember),
-    witnesses: all.list('witnesses', readWitness),
+    ...(root.flag('lacksFailover') && { lacksFailover: true }),
+    members: root.list('members', readMember),
+    witnesses: root.list('witnesses', readWitness),
     ...(otherSite && { otherSite }),
-    lockOwner: all.text('lockOwner'),
-    storeHeardMsAgo: all.number('storeHeardMsAgo') ?? 0,
+    lockOwner: root.text('lockOwner'),
+    storeHeardMsAgo: root.number('storeHeardMsAgo') ?? 0,
     settings: {
       ttlMs: settings.number('ttlMs') ?? 0,
       paused: settings.flag('paused'),
@@ -52,10 +56,10 @@ export function readState(document: Json | undefined): ClusterState | null {
         ? null
         : { leader: syncLeader, voters: sync.texts('voters'), quorum: sync.number('quorum') ?? 0 },
     planned: plannedAt === null ? null : { at: plannedAt, from: planned.text('from'), to: planned.text('to') },
-    recoveryWindow: all.texts('recoveryWindow'),
-    backups: all.has('backups') ? { lastMsAgo: all.in('backups').number('lastMsAgo') } : null,
-    routers: Array.isArray(all.json('routers')) ? all.texts('routers') : null,
-    ...(all.has('database') && { database: readDatabase(all.in('database')) }),
+    recoveryWindow: root.texts('recoveryWindow'),
+    backups: root.has('backups') ? { lastMsAgo: root.in('backups').number('lastMsAgo') } : null,
+    routers: Array.isArray(root.json('routers')) ? root.texts('routers') : null,
+    ...(root.has('database') && { database: readDatabase(root.in('database')) }),
   }
 }
 
@@ -69,7 +73,7 @@ function readRehearsal(fields: Fields): ClusterState['rehearsal'] {
   }
 }
 
-function readCause(fields: Fields): Problem | null {
+function readProblemTree(fields: Fields): Problem | null {
   const [cause, consequences] = [readProblem(fields), fields.list('consequences', readProblem)]
   return cause && consequences.length > 0 ? { ...cause, consequences } : cause
 }

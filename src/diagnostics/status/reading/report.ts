@@ -40,7 +40,9 @@ export interface MemberReport {
   readonly isStoreSilent: boolean
   /** For how long no commit has completed, and what the commits wait for. */
   readonly stuck: { readonly forMs: number; readonly on: 'disk' | 'standby' } | null
+  /** The stalls that its agent has detected. */
   readonly progress: ProgressVerdict
+  /** The longest gaps between the leader's fast-failover heartbeats. */
   readonly silences?: SilenceReport | null
   /** The state of fast failover as the leader reports it. `state` is `null` if the setting is off. Releases up to 5.2 do not send this. */
   readonly fastFailover?: { readonly state: FastFailoverState | null; readonly configuredMs: number | null } | null
@@ -50,6 +52,7 @@ export interface MemberReport {
   readonly standbys: readonly { readonly name: string; readonly syncState: string }[]
   /** `null` for Patroni, for an older release and in an asynchronous cluster, which do not report these settings. */
   readonly commitSettings: CommitSettings | null
+  /** Long operations in progress, such as a backup or a copy. */
   readonly work: readonly RunningWork[]
   /** Its postmaster was stopped by a signal. */
   readonly isSuspended: boolean
@@ -68,6 +71,7 @@ export interface MemberReport {
   readonly withoutWalMs?: number | null
   /** Its `recovery_min_apply_delay`. Only members in a synchronous mode report this. */
   readonly applyDelayMs?: number | null
+  /** The ports of other members that it cannot reach. */
   readonly unreached?: readonly UnreachedPort[]
   /** Its rehearsed replication logins. Patroni and releases up to 5.4 send none. */
   readonly logins?: readonly RehearsedLogin[] | null
@@ -75,6 +79,7 @@ export interface MemberReport {
   readonly isCheckupPending: boolean
   /** Its agent was told to end, and still answers while the poolers pause their clients. */
   readonly isAgentStopping: boolean
+  /** What its HA cycle is waiting for. */
   readonly wait: ReportedWait | null
   readonly isStreaming: boolean
   /** The address from which it gets WAL. */
@@ -135,81 +140,81 @@ export interface DiskReport {
 
 /** @returns `null` where the document is not about a member */
 export function readReport(document: Json | undefined): MemberReport | null {
-  const all = new Fields(document)
-  const state = all.text('state')
+  const root = new Fields(document)
+  const state = root.text('state')
   if (state === null) return null
-  const wal = all.in(all.has('wal') ? 'wal' : 'xlog')
-  const own = all.in('dashboard')
+  const wal = root.in(root.has('wal') ? 'wal' : 'xlog')
+  const dashboard = root.in('dashboard')
   const location = wal.number('location')
-  const progress = parseProgress(all.json('progress'))
-  const clone = all.in('clone')
-  const serverVersion = all.number('server_version')
-  const backupAge = own.in('backups').number('age_seconds')
+  const progress = parseProgress(root.json('progress'))
+  const clone = root.in('clone')
+  const serverVersion = root.number('server_version')
+  const backupAge = dashboard.in('backups').number('age_seconds')
   return {
-    version: all.in('patroni').text('version'),
-    hasPage: all.has('dashboard'),
-    role: all.text('role') ?? 'unknown',
+    version: root.in('patroni').text('version'),
+    hasPage: root.has('dashboard'),
+    role: root.text('role') ?? 'unknown',
     state,
-    inRecovery: all.has('wal') || all.has('xlog') ? location === null : null,
-    holdsLock: own.truth('holds_lock'),
-    leaseLeftMs: own.number('lease_left_ms'),
-    storeHeardMsAgo: own.number('store_heard_ms_ago'),
-    isStoreSilent: own.flag('store_silent'),
-    stuck: stuckOf(own, progress),
+    inRecovery: root.has('wal') || root.has('xlog') ? location === null : null,
+    holdsLock: dashboard.truth('holds_lock'),
+    leaseLeftMs: dashboard.number('lease_left_ms'),
+    storeHeardMsAgo: dashboard.number('store_heard_ms_ago'),
+    isStoreSilent: dashboard.flag('store_silent'),
+    stuck: stuckOf(dashboard, progress),
     progress,
-    silences: parseSilenceReport(all.json('heartbeat_silences')),
-    fastFailover: fastFailoverOf(own),
-    hasSyncStandby: all.list('replication', (sender) => sender.text('sync_state')).some((one) => one !== 'async'),
-    standbys: all.list('replication', (sender) => {
+    silences: parseSilenceReport(root.json('heartbeat_silences')),
+    fastFailover: fastFailoverOf(dashboard),
+    hasSyncStandby: root.list('replication', (sender) => sender.text('sync_state')).some((one) => one !== 'async'),
+    standbys: root.list('replication', (sender) => {
       const [name, syncState] = [sender.text('application_name'), sender.text('sync_state')]
       return name === null || syncState === null || sender.text('state') === 'backup' ? null : { name, syncState }
     }),
-    commitSettings: commitSettingsOf(own.in('commit_settings')),
-    work: own.list('work', (work) => {
+    commitSettings: commitSettingsOf(dashboard.in('commit_settings')),
+    work: dashboard.list('work', (work) => {
       const [operation, progress] = [work.text('operation'), parseWorkProgress(work.whole)]
       return operation === null || progress === null ? null : { operation, ...progress }
     }),
-    isSuspended: own.flag('suspended'),
-    isClosed: own.flag('closed'),
-    timeline: all.number('timeline'),
+    isSuspended: dashboard.flag('suspended'),
+    isClosed: dashboard.flag('closed'),
+    timeline: root.number('timeline'),
     lsn: location ?? highest(wal.number('received_location'), wal.number('replayed_location')),
-    provenLsn: parseVote(all.json('vote'))?.walEnd ?? null,
+    provenLsn: parseVote(root.json('vote'))?.walEnd ?? null,
     replayedLsn: wal.number('replayed_location'),
     replayPaused: wal.flag('paused'),
-    replayDelayed: own.flag('replay_delayed'),
-    withoutWalMs: own.number('without_wal_ms'),
-    applyDelayMs: own.in('commit_settings').number('apply_delay_ms'),
-    unreached: own.list('unreached_ports', (one) => {
+    replayDelayed: dashboard.flag('replay_delayed'),
+    withoutWalMs: dashboard.number('without_wal_ms'),
+    applyDelayMs: dashboard.in('commit_settings').number('apply_delay_ms'),
+    unreached: dashboard.list('unreached_ports', (one) => {
       const [member, port] = [one.text('member'), one.text('port')]
       return member !== null && (port === 'rest' || port === 'postgres') ? { member, port } : null
     }),
-    logins: parseLogins(own.json('replication_logins')),
-    isCheckupPending: own.flag('checkup_pending'),
-    wait: readWait(own.in('wait')),
-    isAgentStopping: own.flag('agent_stopping'),
-    isStreaming: all.text('replication_state') === 'streaming',
-    upstream: own.text('upstream'),
-    action: own.text('action') ?? copied(clone.number('done_bytes'), clone.number('total_bytes')),
-    failsafeActive: all.flag('failsafe_mode_is_active'),
-    watchdogFailed: all.flag('watchdog_failed'),
+    logins: parseLogins(dashboard.json('replication_logins')),
+    isCheckupPending: dashboard.flag('checkup_pending'),
+    wait: readWait(dashboard.in('wait')),
+    isAgentStopping: dashboard.flag('agent_stopping'),
+    isStreaming: root.text('replication_state') === 'streaming',
+    upstream: dashboard.text('upstream'),
+    action: dashboard.text('action') ?? copyProgressText(clone.number('done_bytes'), clone.number('total_bytes')),
+    failsafeActive: root.flag('failsafe_mode_is_active'),
+    watchdogFailed: root.flag('watchdog_failed'),
     problems: [
-      ...parseProblems(all.json('problems')),
-      ...parseProblems([{ code: 'setting_ignored', text: all.text('ignored_settings') }]),
+      ...parseProblems(root.json('problems')),
+      ...parseProblems([{ code: 'setting_ignored', text: root.text('ignored_settings') }]),
     ],
-    pendingRestart: Object.entries(all.object('pending_restart_reason')).map(([name]) => {
-      const change = all.in('pending_restart_reason').object(name)
+    pendingRestart: Object.entries(root.object('pending_restart_reason')).map(([name]) => {
+      const change = root.in('pending_restart_reason').object(name)
       // An adopted server waits for a restart to read another configuration file, not to change one setting.
       if (name === 'config_file') return `config_file: until then it reads ${textForm(change['old_value'])}`
       return `${name}: ${textForm(change['old_value'])} -> ${textForm(change['new_value'])}`
     }),
-    scheduledRestart: all.in('scheduled_restart').text('schedule'),
-    slots: own.list('slots', (slot) => {
+    scheduledRestart: root.in('scheduled_restart').text('schedule'),
+    slots: dashboard.list('slots', (slot) => {
       const name = slot.text('name')
       if (name === null) return null
       const [heldBytes, walStatus] = [slot.number('held_bytes'), slot.text('wal_status')]
       return { name, isActive: slot.flag('active'), heldBytes, walStatus }
     }),
-    disks: own.list('disks', (disk) => {
+    disks: dashboard.list('disks', (disk) => {
       const [of, freeBytes, totalBytes] = [disk.text('of'), disk.number('free_bytes'), disk.number('total_bytes')]
       if (of === null || freeBytes === null || totalBytes === null) return null
       const [by, bytes] = [disk.text('retained_by'), disk.number('retained_bytes')]
@@ -218,27 +223,27 @@ export function readReport(document: Json | undefined): MemberReport | null {
       const others = otherBytes === null ? {} : { otherBytes }
       return { of, freeBytes, totalBytes, fullInMs: disk.number('full_in_ms'), ...retained, ...others }
     }),
-    divergedWal: parseDivergedWalList(own.json('diverged_wal')),
-    recoveryWindow: parseWindow(own.json('recovery_window')),
-    backups: own.has('backups') ? { lastMsAgo: backupAge === null ? null : backupAge * 1000 } : null,
-    routers: Array.isArray(own.json('routers')) ? own.texts('routers') : null,
-    warmth: own.has('warmth')
-      ? { ratio: own.in('warmth').number('ratio'), obstacle: own.in('warmth').text('obstacle') }
+    divergedWal: parseDivergedWalList(dashboard.json('diverged_wal')),
+    recoveryWindow: parseWindow(dashboard.json('recovery_window')),
+    backups: dashboard.has('backups') ? { lastMsAgo: backupAge === null ? null : backupAge * 1000 } : null,
+    routers: Array.isArray(dashboard.json('routers')) ? dashboard.texts('routers') : null,
+    warmth: dashboard.has('warmth')
+      ? { ratio: dashboard.in('warmth').number('ratio'), obstacle: dashboard.in('warmth').text('obstacle') }
       : null,
-    otherSite: readOtherSiteReport(own.in('other_site')),
-    serverLog: own.text('server_log'),
-    streamError: streamErrorOf(own.in('stream_error')),
+    otherSite: readOtherSiteReport(dashboard.in('other_site')),
+    serverLog: dashboard.text('server_log'),
+    streamError: streamErrorOf(dashboard.in('stream_error')),
     database: {
       version: serverVersion ? printServerVersion(serverVersion) : null,
-      sizeBytes: own.number('size_bytes'),
-      archive: archiveStateOf(own.text('archive')),
+      sizeBytes: dashboard.number('size_bytes'),
+      archive: archiveStateOf(dashboard.text('archive')),
     },
     roundTrips: new Map(
-      Object.entries(own.object('round_trips_ms')).flatMap(([name, ms]) =>
+      Object.entries(dashboard.object('round_trips_ms')).flatMap(([name, ms]) =>
         typeof ms === 'number' && ms >= 0 ? [[name, ms]] : [],
       ),
     ),
-    wallMs: own.number('now'),
+    wallMs: dashboard.number('now'),
   }
 }
 
@@ -246,11 +251,11 @@ export function readReport(document: Json | undefined): MemberReport | null {
  * For how long commits have waited. The stall that the HA cycle reports is preferred, because it counts from the fault. `stuck_ms` counts only from
  * the first status request that saw the wait, but may show it a cycle earlier.
  */
-function stuckOf(own: Fields, { stalls }: ProgressVerdict): MemberReport['stuck'] {
+function stuckOf(dashboard: Fields, { stalls }: ProgressVerdict): MemberReport['stuck'] {
   const stall = stalls.find(({ cause }) => cause === 'commits_wait')
   if (stall) return { forMs: stall.forMs, on: 'standby' }
-  const forMs = own.number('stuck_ms')
-  return forMs === null ? null : { forMs, on: own.text('stuck_on') === 'standby' ? 'standby' : 'disk' }
+  const forMs = dashboard.number('stuck_ms')
+  return forMs === null ? null : { forMs, on: dashboard.text('stuck_on') === 'standby' ? 'standby' : 'disk' }
 }
 
 function streamErrorOf(fields: Fields): StreamError | null {
@@ -260,10 +265,13 @@ function streamErrorOf(fields: Fields): StreamError | null {
   return fields.text('kind') === 'none' ? { kind: 'none' } : null
 }
 
-function fastFailoverOf(own: Fields): NonNullable<MemberReport['fastFailover']> | null {
-  const told = own.json('fast_failover')
-  if (told === undefined) return null
-  return { state: parseFastFailoverState(told), configuredMs: own.in('fast_failover').number('configured_ms') }
+function fastFailoverOf(dashboard: Fields): NonNullable<MemberReport['fastFailover']> | null {
+  const reported = dashboard.json('fast_failover')
+  if (reported === undefined) return null
+  return {
+    state: parseFastFailoverState(reported),
+    configuredMs: dashboard.in('fast_failover').number('configured_ms'),
+  }
 }
 
 function commitSettingsOf(fields: Fields): CommitSettings | null {
@@ -277,7 +285,7 @@ function highest(a: number | null, b: number | null): number | null {
   return a === null ? b : Math.max(a, b ?? 0)
 }
 
-function copied(doneBytes: number | null, totalBytes: number | null): string | null {
+function copyProgressText(doneBytes: number | null, totalBytes: number | null): string | null {
   if (doneBytes === null) return null
   const share =
     totalBytes === null || totalBytes <= 0 ? '' : `, ${Math.min(99, Math.floor((doneBytes / totalBytes) * 100))} %`

@@ -9,7 +9,11 @@ import { type Found, type FoundWay, unknownLoss, way } from '../advice/ways.ts'
 import { type ClusterFacts, hasNoData, heardMembers, hearsStore, leaderOf, type SeenMember } from '../facts.ts'
 import { foreignDataText } from '../problems/outsiders.ts'
 
-/* What `status` says about the built-in Raft: a lost majority, absent voters and witnesses, and how to recover or to replace a host. */
+/**
+ * What `status` says about the built-in Raft: a lost majority, absent voters and witnesses (voters without PostgreSQL),
+ * and how to recover or to replace a host. A `way` is a remedy that `status` proposes, and `facts.teller` is the member
+ * that has compiled the report. A member is silent if its agent does not answer (`report === null`).
+ */
 
 interface Votes {
   readonly present: readonly string[]
@@ -46,7 +50,7 @@ export function lostMajority(facts: ClusterFacts): Found | null {
     reason: 'raft_majority_lost',
     severity: 'error',
     text: `the Raft group has lost its quorum: ${facts.teller} reaches ${present.length} of ${present.length + absent.length} voters, and ${needed} are needed`,
-    ways: [...hosts.map((member) => way('start_host', start, { member })), recovery(facts)],
+    ways: [...hosts.map((member) => way('start_host', start, { member })), recoverOnBestSurvivor(facts)],
   }
 }
 
@@ -55,7 +59,7 @@ export function hostAt({ members }: ClusterFacts, address: string): string {
   return members.find(({ raftAddress }) => raftAddress === address)?.name ?? address
 }
 
-function recovery(facts: ClusterFacts): FoundWay {
+function recoverOnBestSurvivor(facts: ClusterFacts): FoundWay {
   const endOf = ({ report }: SeenMember): number => (report && sharedEnd(facts.view, report)) ?? 0
   const [best] = heardMembers(facts)
     .filter((one) => !hasNoData(one))
@@ -91,7 +95,7 @@ export function absentVoters(facts: ClusterFacts): Found | null {
     code: 'voter_absent',
     severity: 'warning',
     text: `${facts.teller} does not reach the Raft ${absent.length === 1 ? 'voter' : 'voters'} at ${namesText(absent)}`,
-    ways: [...ways, ...absent.flatMap((address) => removalOf(facts, address, address))],
+    ways: [...ways, ...absent.flatMap((address) => removalRemedies(facts, address, address))],
   }
 }
 
@@ -99,14 +103,14 @@ export function absentVoters(facts: ClusterFacts): Found | null {
 export function removalWays(facts: ClusterFacts, { name, raftAddress }: SeenMember): readonly FoundWay[] {
   const isInGroup = facts.raftGroup?.members.some(({ address }) => address === raftAddress)
   if (raftAddress === undefined || !isInGroup || !hearsStore(facts) || memberNamed(facts.view, name)) return []
-  return removalOf(facts, name, raftAddress)
+  return removalRemedies(facts, name, raftAddress)
 }
 
-function removalOf(facts: ClusterFacts, member: string, address: string): readonly FoundWay[] {
+function removalRemedies(facts: ClusterFacts, member: string, address: string): readonly FoundWay[] {
   // Until a member leads and is promoted, an absent host may have the only copy of the newest commits.
   const leader = leaderOf(facts)
   if (leader === null || (leader.report.inRecovery !== false && !facts.settings.standbyCluster)) return []
-  if (!listsHosts(facts)) {
+  if (!pgHbaListsHosts(facts)) {
     const command = commandLine`matriarchctl raft remove ${address}`
     return [way('remove_member', 'If it is gone for good, add another voter and remove it.', { member, command })]
   }
@@ -130,7 +134,7 @@ export interface Witness {
 }
 
 export function witnessesOf(facts: ClusterFacts): readonly Witness[] {
-  const servers = listsHosts(facts) ? hostsIn(rulesIn(facts.view.config?.document ?? {})) : []
+  const servers = pgHbaListsHosts(facts) ? hostsIn(rulesIn(facts.view.config?.document ?? {})) : []
   // A member of an older release does not publish its Raft address, but it is on the host of its REST address.
   const hostsWithoutRaftAddress = facts.members.flatMap(({ raftAddress, apiUrl }) =>
     raftAddress === undefined && apiUrl !== null ? [hostOf(apiUrl)] : [],
@@ -174,6 +178,6 @@ export function withoutRemoved(facts: ClusterFacts): ClusterFacts {
 }
 
 /** Whether `pg_hba` lists the cluster's hosts. Only then does `member remove` work, which also takes the host out of `pg_hba`. */
-function listsHosts({ view, raftGroup }: ClusterFacts): boolean {
+function pgHbaListsHosts({ view, raftGroup }: ClusterFacts): boolean {
   return !!raftGroup && hostsIn(rulesIn(view.config?.document ?? {})).includes(splitHostPort(raftGroup.self, null).host)
 }

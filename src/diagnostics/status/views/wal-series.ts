@@ -18,7 +18,7 @@ export function walRate(histories: Histories): readonly Point[] {
     [...histories.values()].map((samples) =>
       samples.filter((one) => one.isPrimary === isPrimary).map((one) => pointOf(one, (one.walBytes / one.ms) * 1000)),
     )
-  return [...ratesOf(true), ...ratesOf(false)].reduce(filled, [])
+  return [...ratesOf(true), ...ratesOf(false)].reduce(fillGaps, [])
 }
 
 /** Bytes that a member had not replayed. Its upstream knows that best; its own samples fill the gaps. */
@@ -26,7 +26,7 @@ export function replicationLag(histories: Histories, member: string): readonly P
   const lagsIn = (samples: readonly WalSample[]): readonly Point[] =>
     samples.flatMap((one) => one.lag.filter((lag) => lag.member === member).map(({ bytes }) => pointOf(one, bytes)))
   const others = [...histories].filter(([name]) => name !== member).map(([, samples]) => lagsIn(samples))
-  return [...others, lagsIn(histories.get(member) ?? [])].reduce(filled, [])
+  return [...others, lagsIn(histories.get(member) ?? [])].reduce(fillGaps, [])
 }
 
 function pointOf({ at, ms }: WalSample, value: number): Point {
@@ -34,7 +34,7 @@ function pointOf({ at, ms }: WalSample, value: number): Point {
 }
 
 /** Adds the points whose middle `known` does not cover. Both are in order of time, as is the result. */
-function filled(known: readonly Point[], more: readonly Point[]): readonly Point[] {
+function fillGaps(known: readonly Point[], more: readonly Point[]): readonly Point[] {
   let next = 0
   const added = more.filter(({ from, until }) => {
     const middle = (from + until) / 2

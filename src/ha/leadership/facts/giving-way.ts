@@ -6,8 +6,10 @@ import { barredByFailsafe } from './failsafe-members.ts'
 export type GivingWayFacts = Pick<RaceFacts, 'name' | 'view' | 'settings' | 'answers' | 'now' | 'gaveWayAt'>
 
 /**
- * The members that are not expected to take the lock. This member does not give way to them in a tie, and fetches their WAL if they are
- * ahead. A member may answer and still be unable to take the lock, as when it cannot write to the DCS, so after a while that is true of all.
+ * In an election a member gives way to a better one. If that one never takes the lock, the cluster stays without a
+ * primary. This lists the members that are not expected to take it: those that the `failsafe` key bars, those whose
+ * promotion has failed, and all of them once this member has given way for too long (a member may answer, and yet be
+ * unable to write to the DCS). This member does not give way to them in a tie, and fetches their WAL if they are ahead.
  */
 export function unlikelyWinners(facts: GivingWayFacts): readonly string[] {
   const { name, settings, answers, now, gaveWayAt } = facts

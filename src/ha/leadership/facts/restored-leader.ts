@@ -6,9 +6,10 @@ import type { RaceFacts } from './facts.ts'
 const RECOVERY_TARGET = /^(before |after |at restore point |reached consistency)/
 
 /**
- * The timeline that a PITR by hand began on the last leader after its clean shutdown; `null`: there was no such PITR.
- * An election never stops at a recovery target. So this timeline is no sign of a leader that the DCS has forgotten, and the
- * DBA has given up the WAL after the target on purpose.
+ * Returns this member's timeline if it was the last leader, shut down cleanly, and was then restored by a manual PITR;
+ * otherwise `null`. A timeline that the DCS does not know usually means that the DCS is outdated. But an agent's
+ * promotion never stops at a recovery target, so a timeline that began at one is the DBA's work, and the WAL after the
+ * target was given up on purpose.
  */
 export function timelineOfPitr({
   view,

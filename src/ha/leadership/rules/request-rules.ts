@@ -1,6 +1,10 @@
 /**
- * The rules of an election that follows a switchover or a manual failover (an order). The other members leave the lock to the operator's candidate.
- * If that candidate cannot take it, the request is withdrawn, so that the cluster does not stay without a primary.
+ * The rules of an election that follows a switchover or a manual failover (also called an order). The other members
+ * leave the lock to the operator's candidate. If that candidate cannot take it, the request is withdrawn, so that the
+ * cluster does not stay without a primary.
+ *
+ * In failsafe mode a primary goes on without the DCS if all members in the `failsafe` key consent. Each of them thereby
+ * promises not to take the lock for `ttl`.
  */
 import { actionName, type FailoverRequest } from '../../../cluster/keys/failover-request.ts'
 import { isSyncMember, isVoter } from '../../../cluster/keys/sync-state.ts'
@@ -47,8 +51,8 @@ export const consentBeforeOrder: RaceRule = {
   ...consentFromBeforeTheStart,
   judge(facts) {
     const leader = facts.isFirstVacancy ? null : facts.answers.find(({ name }) => name === formerLeader(facts))
-    const hasEnded = leader && leader.name !== facts.revokedLeader && !mayRunWithoutStore(leader)
-    return hasEnded ? null : consentFromBeforeTheStart.judge(facts)
+    const formerPrimaryHasStopped = leader && leader.name !== facts.revokedLeader && !mayRunWithoutStore(leader)
+    return formerPrimaryHasStopped ? null : consentFromBeforeTheStart.judge(facts)
   },
 }
 
@@ -117,8 +121,9 @@ export const leaveToCandidate: RaceRule = {
     const member = memberNamed(view, candidate)
     if (!member) return null
     const answer = answers.find((one) => one.name === candidate) ?? { kind: 'unreachable', name: candidate }
-    const isOrderedAnyway = request.leader === null && isUnproven(answer)
-    const reportedInability = isOrderedAnyway ? null : inability(answer)
+    // A manual failover, which names no leader, accepts a candidate that has not established the end of its WAL.
+    const skipsWalProof = request.leader === null && isUnproven(answer)
+    const reportedInability = skipsWalProof ? null : inability(answer)
     const unable = isNofailover(member.data.tags) ? ({ rule: 'not-allowed' } as const) : reportedInability
     const action = actionName(request)
     if (unable === null)
@@ -173,29 +178,30 @@ export const noSecondPrimary: RaceRule = {
       return waitWithoutEnd('failsafe primary', `${text}; that ends within ttl`, warning(text))
     }
     const answer = answers.find(({ name }) => name === primarySeen?.name)
-    const isOver = answer !== undefined && !mayRunWithoutStore(answer)
-    if (!primarySeen || isOver) return passedOverByOrder(facts)
+    const primaryHasStopped = answer !== undefined && !mayRunWithoutStore(answer)
+    if (!primarySeen || primaryHasStopped) return warnOfSilentPrimaries(facts)
     const because = `${primarySeen.name} was a primary less than ttl ago, and may be one as long as its last lease runs`
     const note = warning(`Primary (${primarySeen.name}) was alive less than ttl ago`)
-    return waitAtMost('old lease', primarySeen.at, facts, because, note) ?? passedOverByOrder(facts)
+    return waitAtMost('old lease', primarySeen.at, facts, because, note) ?? warnOfSilentPrimaries(facts)
   },
 }
 
 /**
- * A candidate that the failsafe record leaves out has promised nothing, so no wait would end a silent primary of that record. A manual failover is
- * then the only way to a new leader, and `matriarchctl failover` names the risk beforehand.
+ * A candidate that the `failsafe` key does not name was never asked for its consent. So a member in that key that does
+ * not answer may stay a primary however long the candidate waits. A manual failover is then the only way to a new
+ * leader, so this only warns. `matriarchctl failover` names the risk beforehand.
  */
-function passedOverByOrder(facts: RaceFacts): Ruling | null {
+function warnOfSilentPrimaries(facts: RaceFacts): Ruling | null {
   if (!isLeftOut(facts, facts.name)) return null
   const record = failsafeMembers(facts.view) ?? {}
-  const unsure = facts.answers.filter((peer) => peer.name in record && mayRunWithoutStore(peer))
+  const possiblePrimaries = facts.answers.filter((peer) => peer.name in record && mayRunWithoutStore(peer))
   return {
     verdict: 'undecided',
-    notes: unsure.map(({ name }) =>
+    notes: possiblePrimaries.map(({ name }) =>
       warning(
         `manual failover: ${name} does not answer and may be a primary without a DCS; I take over because it was requested`,
       ),
     ),
-    considered: unsure.map(({ name }) => ({ member: name, verdict: 'unreachable' })),
+    considered: possiblePrimaries.map(({ name }) => ({ member: name, verdict: 'unreachable' })),
   }
 }

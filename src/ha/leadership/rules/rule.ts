@@ -43,6 +43,7 @@ export type Ruling = Remarks &
     | { readonly verdict: 'undecided' }
   )
 
+/** What a ruling adds to its verdict. `notes` are lines for the log. */
 interface Remarks {
   readonly notes?: readonly Note[]
   readonly considered?: readonly Considered[]
@@ -83,12 +84,15 @@ export const LOOK_AGAIN_MS = 1000
 export const info = (text: string): Note => ({ level: 'info', text })
 export const warning = (text: string): Note => ({ level: 'warning', text })
 
-/** The member is refused: no time that passes lets it take the lock. */
+/** Refuses the member. Unlike a wait, this does not end with time. */
 export function standBack(because: string, ...notes: readonly Note[]): Ruling {
   return { verdict: 'stand-back', because, notes }
 }
 
-/** @returns `null`: the wait is over, and the next rule is asked */
+/**
+ * Makes the member wait, from `since` up to the limit that waits.ts gives this kind of wait.
+ * @returns `null`: the wait is over, and the next rule is asked
+ */
 export function waitAtMost(
   name: BoundedWait,
   since: Instant,
@@ -111,26 +115,26 @@ export function polling<R extends Ruling | null>(now: Instant, ruling: R): R {
 
 /** Asks the rules in their order, up to the first that decides. */
 export function decide<Facts>(rules: readonly Rule<Facts>[], facts: Facts): Verdict {
-  const heard: Ruling[] = []
+  const rulings: Ruling[] = []
   for (const rule of rules) {
     const ruling = rule.judge(facts)
     if (!ruling) continue
-    heard.push(ruling)
-    if (ruling.verdict !== 'undecided') return verdictOf(rule.name, ruling, heard)
+    rulings.push(ruling)
+    if (ruling.verdict !== 'undecided') return verdictOf(rule.name, ruling, rulings)
   }
-  return verdictOf(null, { verdict: 'undecided' }, heard)
+  return verdictOf(null, { verdict: 'undecided' }, rulings)
 }
 
-function verdictOf(rule: string | null, decisive: Ruling, heard: readonly Ruling[]): Verdict {
+function verdictOf(rule: string | null, decisive: Ruling, rulings: readonly Ruling[]): Verdict {
   return {
     verdict: decisive.verdict,
     rule,
     objection: decisive.verdict === 'stand-back' ? { rule: rule ?? '', because: decisive.because } : null,
     wait: decisive.verdict === 'stand-back' ? (decisive.wait ?? null) : null,
-    notes: heard.flatMap(({ notes }) => notes ?? []),
-    considered: heard.flatMap(({ considered }) => considered ?? []),
-    withdrawsRequest: heard.some(({ withdrawsRequest }) => withdrawsRequest === true),
+    notes: rulings.flatMap(({ notes }) => notes ?? []),
+    considered: rulings.flatMap(({ considered }) => considered ?? []),
+    withdrawsRequest: rulings.some(({ withdrawsRequest }) => withdrawsRequest === true),
     lookAgainAt: decisive.lookAgainAt ?? null,
-    catchUpFrom: heard.findLast(({ catchUpFrom }) => catchUpFrom !== undefined)?.catchUpFrom ?? null,
+    catchUpFrom: rulings.findLast(({ catchUpFrom }) => catchUpFrom !== undefined)?.catchUpFrom ?? null,
   }
 }

@@ -1,4 +1,8 @@
-/** The SQL that a Database needs beside that of a prepared database: the marks of its ownership, and what keeps other teams out. */
+/**
+ * Builds SQL for a `Database` object, with which a team asks for its own database in a shared cluster. Beyond what a
+ * prepared database of the manifest gets, it needs comments that mark its roles as the team's, and privileges that keep
+ * other teams out. Each `Provision` has a query that shows whether it is in place, and the statement that makes it so.
+ */
 import { quoteIdentifier, quoteLiteral } from '../../../cluster/text/sql.ts'
 import { type PreparedDatabase, preparedRoles } from '../databases/prepared.ts'
 import { type Provision, roleOid } from '../databases/provision.ts'
@@ -7,7 +11,8 @@ import { markOf, ownerOf } from './ownership.ts'
 import type { DatabaseRequest } from './request.ts'
 
 /**
- * Creates the missing roles together with their comments. It fails as a whole if another has taken one of the names since `facts` were read.
+ * Creates the missing roles together with their comments. It fails as a whole if a role with one of the names has been
+ * created since `facts` were read.
  * @returns one transaction, or an empty text if there is nothing to do
  */
 export function roleTransaction(request: DatabaseRequest, facts: ServerFacts): string {
@@ -28,26 +33,26 @@ export function createDatabase({ name, database }: DatabaseRequest): string {
   return `CREATE DATABASE ${quoteIdentifier(database.name)} OWNER ${quoteIdentifier(ownerOf(name))} TEMPLATE template0 ALLOW_CONNECTIONS false`
 }
 
-const rowOf = (database: string): string => `SELECT FROM pg_database WHERE datname = ${quoteLiteral(database)}`
-const admitted = (grantee: string): string =>
+const databaseRowSql = (database: string): string => `SELECT FROM pg_database WHERE datname = ${quoteLiteral(database)}`
+const hasConnectSql = (grantee: string): string =>
   `EXISTS (SELECT FROM aclexplode(datacl) WHERE grantee = ${grantee} AND privilege_type = 'CONNECT')`
 
 export function connectGrant(database: string, role: string, privileges: 'CONNECT' | 'CONNECT, TEMPORARY'): Provision {
   return {
-    isThere: `${rowOf(database)} AND ${admitted(roleOid(role))}`,
+    isThere: `${databaseRowSql(database)} AND ${hasConnectSql(roleOid(role))}`,
     make: `GRANT ${privileges} ON DATABASE ${quoteIdentifier(database)} TO ${quoteIdentifier(role)}`,
   }
 }
 
 /** Admits only the database's own roles and the pooler's user. A database that an administrator closes later stays closed. */
 export function accessProvisions(database: PreparedDatabase, poolerUser: string | null): readonly Provision[] {
-  const [name, row] = [quoteIdentifier(database.name), rowOf(database.name)]
+  const [name, row] = [quoteIdentifier(database.name), databaseRowSql(database.name)]
   const revoke = `REVOKE ALL ON DATABASE ${name} FROM PUBLIC`
-  // Every other role is a member of a reader.
+  // Granting to the reader roles suffices, because every other role of the database is a member of one.
   const readers = preparedRoles(database).filter(({ memberOf }) => memberOf.length === 0)
   return [
     { isThere: `${row} AND datacl IS NOT NULL`, make: `${revoke}; ALTER DATABASE ${name} ALLOW_CONNECTIONS true` },
-    { isThere: `${row} AND NOT ${admitted('0')}`, make: revoke },
+    { isThere: `${row} AND NOT ${hasConnectSql('0')}`, make: revoke },
     ...readers.map((reader) => connectGrant(database.name, reader.name, 'CONNECT, TEMPORARY')),
     ...(poolerUser === null ? [] : [connectGrant(database.name, poolerUser, 'CONNECT')]),
   ]

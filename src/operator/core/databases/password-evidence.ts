@@ -9,7 +9,7 @@
 import type { MemberProblem } from '../../../cluster/reports/member-problem.ts'
 import type { Member } from '../steps/rollout.ts'
 
-const OF_REPLICATION: ReadonlySet<string> = new Set(['cannot_reach_leader', 'cannot_copy'])
+const REPLICATION_PROBLEM_CODES: ReadonlySet<string> = new Set(['cannot_reach_leader', 'cannot_copy'])
 
 /** Whether a replica's password is refused, and no replica works. One that works may depend on the password that the leader has. */
 export function areReplicasRefused(
@@ -17,7 +17,7 @@ export function areReplicasRefused(
   pods: readonly { readonly problems: readonly MemberProblem[] }[],
 ): boolean {
   const isRefusal = ({ code, text }: MemberProblem): boolean =>
-    OF_REPLICATION.has(code) && text.includes('password authentication failed')
+    REPLICATION_PROBLEM_CODES.has(code) && text.includes('password authentication failed')
   return (
     members.every(({ isLeader, isHealthy }) => isLeader || !isHealthy) &&
     pods.some(({ problems }) => problems.some(isRefusal))

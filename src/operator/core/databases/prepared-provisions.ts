@@ -14,19 +14,21 @@ export function preparedProvisions(database: PreparedDatabase): readonly Provisi
     `${prefix}_owner`,
     ...(hasUsers ? [`${prefix}_owner_user`] : []),
   ]
-  const ofDatabase = owners(name, database.hasUsers)
+  const databaseOwners = owners(name, database.hasUsers)
   const inSchemas = schemas.flatMap((schema) => {
-    const own = `${name}_${schema.name}`
-    const families = schema.hasRoles ? [name, own] : [name]
-    const creators = [...ofDatabase, ...(schema.hasRoles ? owners(own, schema.hasUsers) : [])]
+    const schemaPrefix = `${name}_${schema.name}`
+    const prefixes = schema.hasRoles ? [name, schemaPrefix] : [name]
+    const creators = [...databaseOwners, ...(schema.hasRoles ? owners(schemaPrefix, schema.hasUsers) : [])]
     return [
-      schemaOf(schema.name, `${families.at(-1)}_owner`),
-      ...creators.flatMap((creator) => families.map((family) => privileges(creator, family, schema.name))),
+      schemaProvision(schema.name, `${prefixes.at(-1)}_owner`),
+      ...creators.flatMap((creator) =>
+        prefixes.map((rolePrefix) => defaultPrivileges(creator, rolePrefix, schema.name)),
+      ),
     ]
   })
   return [
-    ...preparedRoles(database).flatMap(ofRole),
-    ...ofDatabase.map((creator) => privileges(creator, name, null)),
+    ...preparedRoles(database).flatMap(roleProvisions),
+    ...databaseOwners.map((creator) => defaultPrivileges(creator, name, null)),
     ...inSchemas,
     ...Object.entries(extensions).map(([extension, schema]) => extensionProvision(extension, schema)),
   ]
@@ -39,7 +41,7 @@ export function extensionProvision(extension: string, schema: string): Provision
   }
 }
 
-function ofRole({ name, memberOf, searchPath }: PreparedRole): readonly Provision[] {
+function roleProvisions({ name, memberOf, searchPath }: PreparedRole): readonly Provision[] {
   const path = ['$user', ...searchPath]
   return [
     ...memberOf.map((group) => ({
@@ -54,7 +56,7 @@ function ofRole({ name, memberOf, searchPath }: PreparedRole): readonly Provisio
   ]
 }
 
-function schemaOf(name: string, owner: string): Provision {
+function schemaProvision(name: string, owner: string): Provision {
   return {
     isThere: `SELECT FROM pg_namespace WHERE nspname = ${quoteLiteral(name)}`,
     make: `CREATE SCHEMA ${quoteIdentifier(name)} AUTHORIZATION ${quoteIdentifier(owner)}`,
@@ -62,15 +64,15 @@ function schemaOf(name: string, owner: string): Provision {
 }
 
 /**
- * Sets default privileges, so that the roles `FAMILY_reader` and `FAMILY_writer` may use what `creator` creates from now on.
+ * Sets default privileges, so that the roles `PREFIX_reader` and `PREFIX_writer` may use what `creator` creates from now on.
  * @param schema `null` means all schemas
  */
-function privileges(creator: string, family: string, schema: string | null): Provision {
-  const [reader, writer] = [quoteIdentifier(`${family}_reader`), quoteIdentifier(`${family}_writer`)]
+function defaultPrivileges(creator: string, rolePrefix: string, schema: string | null): Provision {
+  const [reader, writer] = [quoteIdentifier(`${rolePrefix}_reader`), quoteIdentifier(`${rolePrefix}_writer`)]
   const grant = `ALTER DEFAULT PRIVILEGES FOR ROLE ${quoteIdentifier(creator)} ${schema === null ? '' : `IN SCHEMA ${quoteIdentifier(schema)}`} GRANT`
   return {
     isThere: `SELECT FROM pg_default_acl, aclexplode(defaclacl) WHERE defaclrole = ${roleOid(creator)}
-      AND defaclnamespace = ${schema === null ? '0' : `${quoteLiteral(quoteIdentifier(schema))}::regnamespace`} AND grantee = ${roleOid(`${family}_writer`)}`,
+      AND defaclnamespace = ${schema === null ? '0' : `${quoteLiteral(quoteIdentifier(schema))}::regnamespace`} AND grantee = ${roleOid(`${rolePrefix}_writer`)}`,
     make: [
       schema === null
         ? `${grant} USAGE ON SCHEMAS TO ${reader}`

@@ -13,7 +13,7 @@ export const SECRET_NAME = /^[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*
 const SECRET_NAME_MAX = 253
 const DATABASE = /^[^\0]{1,63}$/
 const PORT = '5432'
-const NO_DATABASE = 'postgres'
+const FALLBACK_DATABASE = 'postgres'
 
 /** This annotation names the user of a Secret whose name comes from `spec.userSecrets`. */
 export const USER_ANNOTATION = 'operator.matriarch/user'
@@ -38,11 +38,15 @@ export function readUserSecrets(spec: FieldReader, cluster: string): ClusterSpec
  * Chooses the database that a user's Secret names: by default the first that the user owns, or its prepared database, or `postgres` until it has one.
  * After that, a new database in the manifest does not change it: an application must not move by accident.
  */
-function databaseOf({ userSecrets, databases, prepared }: ClusterSpec, user: string, present = NO_DATABASE): string {
+function databaseOf(
+  { userSecrets, databases, prepared }: ClusterSpec,
+  user: string,
+  currentDatabase = FALLBACK_DATABASE,
+): string {
   const owned = [...databases].find(([, owner]) => owner === user)?.[0]
-  const family = prepared.find((one) => preparedRoles(one).some(({ name }) => name === user))?.name
-  const kept = present === NO_DATABASE ? '' : present
-  return userSecrets.get(user)?.database ?? (kept || owned || family || NO_DATABASE)
+  const preparedDatabase = prepared.find((one) => preparedRoles(one).some(({ name }) => name === user))?.name
+  const kept = currentDatabase === FALLBACK_DATABASE ? '' : currentDatabase
+  return userSecrets.get(user)?.database ?? (kept || owned || preparedDatabase || FALLBACK_DATABASE)
 }
 
 /** Percent-encodes all but the unreserved characters of a URI, so that the text is the same for libpq, for JDBC and within quotes of a shell. */
@@ -55,7 +59,7 @@ function escaped(text: string): string {
  * Computes the change that makes a Secret's connection entries agree with its `username` and `password`.
  * @param data the Secret's entries, with the new password if it is about to get one
  * @param secret the object from the API, which is empty for a new Secret
- * @param present the database that the Secret has named so far
+ * @param currentDatabase the database that the Secret has named so far
  * @returns `null` if nothing has to change, or if another controller owns the Secret and would undo the change
  */
 export function connectionChange(
@@ -63,23 +67,23 @@ export function connectionChange(
   user: string,
   data: Entries,
   secret: JsonObject,
-  present = data['database'],
+  currentDatabase = data['database'],
 ): { readonly annotations: Entries; readonly data: Entries } | null {
   const owners = listAt(secret, 'metadata', 'ownerReferences')
   if (valueAt(secret, 'immutable') === true || owners.some((one) => textAt(one, 'kind') !== 'postgresql')) return null
   const listed = textAt(mapAt(secret, 'metadata', 'annotations'), KEYS_ANNOTATION)
   const isOurs = (key: string): boolean => !(key in data) || listed.split(',').includes(key)
   const host = `${name}.${namespace}.svc`
-  const database = databaseOf(spec, user, present)
+  const database = databaseOf(spec, user, currentDatabase)
   const [login, password] = [escaped(data['username'] ?? user), escaped(data['password'] ?? '')]
-  const place = `${host}:${PORT}/${escaped(database)}`
+  const location = `${host}:${PORT}/${escaped(database)}`
   const sslmode = `sslmode=${parseBool(spec.parameters['ssl'] ?? true) === false ? 'disable' : 'require'}`
   const wanted = Object.entries({
     host,
     port: PORT,
     database,
-    uri: `postgresql://${login}:${password}@${place}?${sslmode}`,
-    'jdbc-uri': `jdbc:postgresql://${place}?user=${login}&password=${password}&${sslmode}`,
+    uri: `postgresql://${login}:${password}@${location}?${sslmode}`,
+    'jdbc-uri': `jdbc:postgresql://${location}?user=${login}&password=${password}&${sslmode}`,
   }).filter(([key]) => isOurs(key))
   if (wanted.every(([key, value]) => data[key] === value)) return null
   return { annotations: { [KEYS_ANNOTATION]: wanted.map(([key]) => key).join() }, data: Object.fromEntries(wanted) }

@@ -1,3 +1,5 @@
+// The CustomResourceDefinition of the kind `postgresql`, with its OpenAPI schema.
+
 import { BACKUP_TOOLS } from '../../../cluster/settings/backup-plan.ts'
 import type { JsonObject } from '../../../cluster/text/json.ts'
 import { BACKUP_FORMS, KEEP_FULL } from '../backups/section.ts'

@@ -1,3 +1,6 @@
+// Parses a cluster's manifest, the Kubernetes object of the kind `postgresql`, into a typed `Manifest`. Each
+// `FieldReader` adds its problems to one list, so the user learns of all invalid fields at once.
+
 import { isObject, type Json, type JsonObject } from '../../../cluster/text/json.ts'
 import { textForm } from '../../../cluster/text/values.ts'
 import { withBackupSection } from '../backups/section.ts'
@@ -51,9 +54,9 @@ export function parseManifest(object: JsonObject, settings = DEFAULT_SETTINGS): 
   if (!CLUSTER_NAME.test(name) || name.length > NAME_MAX) {
     metadata.complain('name', `is ${name}: expected lower-case letters, digits and "-", at most ${NAME_MAX} characters`)
   }
-  const understood = readSpec(spec, name, settings)
-  if (understood) problems.push(...contradictions(name, understood))
-  if (problems.length > 0 || understood === null) return { kind: 'invalid', problems }
+  const clusterSpec = readSpec(spec, name, settings)
+  if (clusterSpec) problems.push(...contradictions(name, clusterSpec))
+  if (problems.length > 0 || clusterSpec === null) return { kind: 'invalid', problems }
   return {
     kind: 'manifest',
     manifest: {
@@ -67,7 +70,7 @@ export function parseManifest(object: JsonObject, settings = DEFAULT_SETTINGS): 
       deletionAwaits: deletionAwaits(object, settings),
       isGuarded: isGuarded(object, settings),
       finalizers: metadata.texts('finalizers') ?? [],
-      spec: understood,
+      spec: clusterSpec,
       ignored: spec.unread(),
     },
   }
@@ -88,7 +91,7 @@ function readSpec(spec: FieldReader, name: string, settings: Settings): ClusterS
     ...prepared.flatMap(preparedRoles).map((role) => role.name),
   ]
   // Infrastructure and team roles are known only at run time, so a role that the manifest does not define may still exist.
-  const hasOthers =
+  const mayHaveOtherRoles =
     hasTeams(settings) ||
     settings.infrastructure_roles_secret_name !== '' ||
     settings.infrastructure_roles_secrets.length > 0
@@ -114,7 +117,7 @@ function readSpec(spec: FieldReader, name: string, settings: Settings): ClusterS
     users: readUsers(spec, users),
     userSecrets: readUserSecrets(spec, name),
     bootstrapSql: readBootstrapSql(spec),
-    databases: readDatabases(spec, (owner) => hasOthers || owners.includes(owner)),
+    databases: readDatabases(spec, (owner) => mayHaveOtherRoles || owners.includes(owner)),
     prepared,
     databaseObjects: readAllowance(spec.part('databaseObjects')),
     rotation: readRotation(spec),
@@ -164,6 +167,7 @@ function readResources(resources: FieldReader): JsonObject {
   return Object.fromEntries(parts)
 }
 
+/** Keys that `dynamicConfig` must not have, each with the field of the manifest that sets it instead. */
 const SET_BY_FIELD = new Map([
   ['standby_cluster', 'spec.standby'],
   ['upgrade', 'spec.postgresql.version'],
@@ -183,12 +187,14 @@ function readHa(patroni: FieldReader): HaSpec {
     synchronous_node_count: patroni.number('synchronous_node_count') || undefined,
     failsafe_mode: patroni.flag('failsafe_mode'),
   }
-  const free = patroni.map('dynamicConfig') ?? {}
-  for (const key of Object.keys(free)) {
+  const dynamicConfig = patroni.map('dynamicConfig') ?? {}
+  for (const key of Object.keys(dynamicConfig)) {
     const field = Object.hasOwn(dynamic, key) ? `spec.patroni.${key}` : SET_BY_FIELD.get(key)
     if (field) patroni.complain(`dynamicConfig.${key}`, `cannot be set here: use ${field}`)
   }
-  const set = Object.entries({ ...free, ...dynamic }).filter((entry): entry is [string, Json] => entry[1] !== undefined)
+  const set = Object.entries({ ...dynamicConfig, ...dynamic }).filter(
+    (entry): entry is [string, Json] => entry[1] !== undefined,
+  )
   return {
     initdb: patroni.textMap('initdb') ?? {},
     pgHba: patroni.texts('pg_hba') ?? null,

@@ -20,7 +20,7 @@ export type RestartRecord = {
 export interface RestartVerdict {
   /** A restart can still help these members. */
   readonly restarts: readonly WaitingMember[]
-  /** A member has just restarted, and may not have published the result. */
+  /** A member has just restarted, and may not have published yet whether its parameters still wait. */
   readonly isSettling: boolean
   readonly failure: string | null
   /** The records that still matter. */
@@ -41,13 +41,13 @@ export function judgeRestarts(
   { generation, nowMs }: { readonly generation: number; readonly nowMs: number },
 ): RestartVerdict {
   const isFresh = ({ atMs }: RestartRecord): boolean => Math.abs(nowMs - atMs) < SETTLE_MS
-  const pendingOf = ({ member, changes }: RestartRecord): WaitingMember | undefined =>
+  const stillWaitingMember = ({ member, changes }: RestartRecord): WaitingMember | undefined =>
     waiting.find((one) => one.name === member && changesOf(one) === changes)
   const records = listAt(stored)
     .map(readRecord)
-    .filter((record) => record.generation === generation && (isFresh(record) || pendingOf(record)))
+    .filter((record) => record.generation === generation && (isFresh(record) || stillWaitingMember(record)))
   const futile = records.flatMap((record) => {
-    const member = pendingOf(record)
+    const member = stillWaitingMember(record)
     return member && !isFresh(record) && (member.isLeader || record.attempts >= REPLICA_ATTEMPTS) ? [member] : []
   })
   // If a restart of the leader cannot apply a change, a restart of its replicas cannot either.
@@ -55,7 +55,7 @@ export function judgeRestarts(
     futile.some((other) => other === one || (other.isLeader && changesOf(other) === changesOf(one)))
   return {
     restarts: waiting.filter((one) => !isFutile(one)),
-    isSettling: records.some((record) => isFresh(record) && pendingOf(record)),
+    isSettling: records.some((record) => isFresh(record) && stillWaitingMember(record)),
     failure: futile[0] ? explanation(futile[0]) : null,
     records,
   }

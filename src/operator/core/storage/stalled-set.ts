@@ -16,7 +16,10 @@ export interface SetWork {
 
 const REVISION = 'controller-revision-hash'
 
-function survey(
+/**
+ * `stalling`: old pods without the WAL volume. `surplus`: pods beyond `replicas`. `missing`: ordinals without a pod.
+ */
+function classifyPods(
   set: JsonObject,
   pods: readonly JsonObject[],
 ): {
@@ -28,12 +31,12 @@ function survey(
   const volumes = listAt(set, 'spec', 'volumeClaimTemplates').map((one) => textAt(one, 'metadata', 'name'))
   const ordinal = (pod: JsonObject): number => ordinalOf(textAt(pod, 'metadata', 'name'), name)
   const replicas = Number(valueAt(set, 'spec', 'replicas'))
-  const stalls = (pod: JsonObject): boolean =>
+  const lacksVolume = (pod: JsonObject): boolean =>
     ordinal(pod) >= 0 &&
     ordinal(pod) < replicas &&
     !volumes.every((volume) => listAt(pod, 'spec', 'volumes').some((one) => textAt(one, 'name') === volume))
   return {
-    stalling: volumes.length < 2 ? [] : pods.filter(stalls),
+    stalling: volumes.length < 2 ? [] : pods.filter(lacksVolume),
     surplus: pods.filter((pod) => ordinal(pod) >= replicas),
     missing: Array.from({ length: replicas }, (_, i) => i).filter((i) => !pods.some((pod) => ordinal(pod) === i)),
   }
@@ -47,7 +50,7 @@ const exclusionsOf = (set: JsonObject | null): readonly Json[] => listAt(set, 's
  * @param before the current StatefulSet
  */
 export function withoutOldPods(wanted: JsonObject, before: JsonObject | null, pods: readonly JsonObject[]): JsonObject {
-  const { stalling, missing } = survey(wanted, pods)
+  const { stalling, missing } = classifyPods(wanted, pods)
   const hasWal = listAt(wanted, 'spec', 'volumeClaimTemplates').length > 1
   if (!hasWal || stalling.length + missing.length === 0) return wanted
   const values = [...new Set(stalling.map((pod) => textAt(pod, 'metadata', 'labels', REVISION)))].filter(Boolean).sort()
@@ -59,9 +62,12 @@ export function withoutOldPods(wanted: JsonObject, before: JsonObject | null, po
   return { ...wanted, spec: { ...spec, selector: { ...mapAt(spec, 'selector'), matchExpressions } } }
 }
 
-/** @param set the object from the API, after its controller has observed it */
+/**
+ * The pods that the operator must create and remove while the StatefulSet controller is stalled.
+ * @param set the object from the API, after its controller has observed it
+ */
 export function workOfStalledSet(set: JsonObject, pods: readonly JsonObject[]): SetWork {
-  const { stalling, surplus, missing } = survey(set, pods)
+  const { stalling, surplus, missing } = classifyPods(set, pods)
   // The operator goes on while the selector excludes any pod, because the StatefulSet controller is not told when such a pod has gone.
   if (stalling.length === 0 && exclusionsOf(set).length === 0) return { create: [], remove: [] }
   return {

@@ -1,3 +1,6 @@
+// The operator can create a PostgreSQL role for each person in a cluster's team. Those people log in with an OAuth
+// token, which a PAM module or PostgreSQL 18's OAuth validator checks.
+
 import type { Manifest } from '../manifest/manifest.ts'
 import type { Settings } from '../settings.ts'
 
@@ -6,8 +9,8 @@ export function hasTeams(settings: Settings): boolean {
 }
 
 /**
- * These variables tell the image how team members log in. Without a PAM module or OAuth validator there are none, so settings copied from
- * Zalando's operator replace no pod and end no login by password.
+ * The container variables that tell the image how team members log in. Without a PAM module or OAuth validator the list
+ * is empty. So settings copied from Zalando's operator neither change the pods nor turn off logins by password.
  */
 export function loginVariables(settings: Settings): readonly (readonly [string, string])[] {
   const pam = { PAM_MODULE: settings.pam_module, PAM_OAUTH2: settings.pam_configuration }

@@ -56,15 +56,15 @@ export async function writeMainFile(content: MainFileContent, log: Log): Promise
   const path = mainFilePath(config)
   const mode = await fileModeFor(path, postgresql.dataDir, content.originalUmask)
   if (postgresql.customConf === null) await keepOriginal(config, mode)
-  const ownFile = (name: string, file: string): string | null =>
+  const managedPathOf = (name: string, file: string): string | null =>
     valueOf(settings, name) === undefined ? join(postgresql.configDir, file) : null
   const text = printMainFile({
     include: postgresql.customConf ?? `${postgresql.configBaseName}.base.conf`,
     includeIfExists: content.includeIfExists,
     parameters,
-    hbaFile: ownFile('hba_file', 'pg_hba.conf'),
-    identFile: ownFile('ident_file', 'pg_ident.conf'),
-    hostsFile: accessFilesOf(version).includes('pg_hosts.conf') ? ownFile('hosts_file', 'pg_hosts.conf') : null,
+    hbaFile: managedPathOf('hba_file', 'pg_hba.conf'),
+    identFile: managedPathOf('ident_file', 'pg_ident.conf'),
+    hostsFile: accessFilesOf(version).includes('pg_hosts.conf') ? managedPathOf('hosts_file', 'pg_hosts.conf') : null,
     recovery: recovery.length > 0 ? recovery : null,
   })
   await updateFile(path, text, mode)
@@ -103,12 +103,12 @@ async function originalInDataDirectory({ postgresql }: Config): Promise<string |
  * Removes the settings that only the agent may make from postgresql.auto.conf, which overrides the agent's file. For example, a forgotten
  * primary_conninfo there would make a standby follow a dead server (spec postgres.md 2.12). This happens only along with a write of
  * postgresql.conf. In a pause it happens only for a requested restart, a new upstream or a promotion.
- * @param own the settings for a server that does not read the agent's file. A single write replaces them, so that no reload finds a standby
+ * @param agentSettings the settings for a server that does not read the agent's file. A single write replaces them, so that no reload finds a standby
  * without a primary.
  */
 async function replaceInAutoConf(
   { config, isReadElsewhere, ownsSyncNames }: MainFileContent,
-  own: readonly Parameter[],
+  agentSettings: readonly Parameter[],
   log: Log,
 ): Promise<void> {
   const path = autoConfPath(config)
@@ -118,7 +118,7 @@ async function replaceInAutoConf(
     // commit.
     const ownsLine = ownsSyncNames || present.includes(STRICT_PLACEHOLDER)
     const isOwned = (name: string): boolean => isRecoverySetting(name) || (ownsLine && isSyncNames(name))
-    const text = withRecoverySettings(present, isReadElsewhere ? own : [], isOwned)
+    const text = withRecoverySettings(present, isReadElsewhere ? agentSettings : [], isOwned)
     if (text === present) return
     await replaceFile(path, text, await fileModeFor(path, config.postgresql.dataDir, 0o077))
     if (ownsSyncNames && !isReadElsewhere && withRecoverySettings(present, [], isSyncNames) !== present)

@@ -7,7 +7,7 @@
  * - A server that the agent has started reads the file through an inherited descriptor of its data directory.
  * - Any other server reads a temporary file through its working directory. Backups leave that file out. A copy deletes it at its start, and has read
  *   it only if it was started from within its data directory.
- * - A single process reads that temporary file through a path that has its process id.
+ * - To give the placeholder to one WAL sender only (`onlySender`), the path to that temporary file has its PID.
  */
 import { closeSync, openSync } from 'node:fs'
 import { mkdir } from 'node:fs/promises'
@@ -45,7 +45,7 @@ interface Parts {
 export class StandbyNamesFile {
   readonly #parts: Parts
   /** The include path in the postgresql.conf that this agent wrote last; `null`: none. `undefined`: it has not written postgresql.conf yet. */
-  #included: string | null | undefined
+  #includedPath: string | null | undefined
   /**
    * The PID of the one WAL sender that is to read the placeholder. The agent connects to it under that name to release waiting commits
    * (commit-release.ts).
@@ -58,17 +58,17 @@ export class StandbyNamesFile {
 
   /** Writes the file with the standby names, and then lets the caller write postgresql.conf with the path that it is to include. */
   async writeWith<T>(facts: SyncNamesFacts, writeMain: (path: string | null) => Promise<T>): Promise<T> {
-    const include = await this.#wanted(facts)
+    const include = await this.#wantedInclude(facts)
     if (include) await this.#write(include)
     const outcome = await writeMain(include?.path ?? null)
-    this.#included = include?.path ?? null
+    this.#includedPath = include?.path ?? null
     if (namesOf(facts) === '') this.#parts.sql.noteNamesEmptied()
     return outcome
   }
 
   /** Whether postgresql.conf has to be written again, although no parameter has changed. */
   async isIncludeOutdated(facts: SyncNamesFacts): Promise<boolean> {
-    return this.#included !== undefined && this.#included !== ((await this.#wanted(facts))?.path ?? null)
+    return this.#includedPath !== undefined && this.#includedPath !== ((await this.#wantedInclude(facts))?.path ?? null)
   }
 
   /**
@@ -77,11 +77,11 @@ export class StandbyNamesFile {
    */
   async update(facts: SyncNamesFacts): Promise<boolean> {
     if (!usesStandbyNames(facts) && !(facts.settings.paused && facts.role === 'replica')) return false
-    const include = await this.#ofStandby(facts)
+    const include = await this.#standbyInclude(facts)
     const mayBeRead =
-      this.#included === undefined
+      this.#includedPath === undefined
         ? await exists(join(this.#parts.dataDirectory.path, include.file))
-        : this.#included === include.path
+        : this.#includedPath === include.path
     const hasChanged = mayBeRead && (await this.#write(include))
     // After any change of the file, the server may have run with an empty `synchronous_standby_names` in between: the crash of a backend deletes
     // temporary files, so a reload may have found the file missing.
@@ -89,14 +89,14 @@ export class StandbyNamesFile {
     return hasChanged
   }
 
-  async #wanted(facts: SyncNamesFacts): Promise<Include | null> {
-    if (usesStandbyNames(facts)) return this.#ofStandby(facts)
+  async #wantedInclude(facts: SyncNamesFacts): Promise<Include | null> {
+    if (usesStandbyNames(facts)) return this.#standbyInclude(facts)
     if (this.onlySender === null) return null
     const path = `/proc/self/task/${this.onlySender}/cwd/${TEMPORARY_FILE}`
     return { path, file: TEMPORARY_FILE, text: namesLine(STRICT_PLACEHOLDER) }
   }
 
-  async #ofStandby({ settings }: SyncNamesFacts): Promise<Include> {
+  async #standbyInclude({ settings }: SyncNamesFacts): Promise<Include> {
     const names = standbySyncNames(settings)
     const release = names && !settings.synchronousModeStrict ? `recovery_end_command = '${RELEASE_COMMAND}'\n` : ''
     const text = namesLine(names) + release

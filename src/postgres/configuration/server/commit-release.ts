@@ -21,8 +21,8 @@ import type { RunningParts } from '../configuration-files.ts'
 import { mainFilePath } from '../files/main-file.ts'
 
 /** An idle checkpointer handles a reload within this interval, so the agent's WAL receiver is started only for a busy one. */
-const LOOK_EVERY_MS = 250
-const ASK_MS = 5000
+const POLL_MS = 250
+const QUERY_LIMIT_MS = 5000
 const FIRST_PAUSE_MS = 1000
 const LONGEST_PAUSE_MS = 30_000
 
@@ -89,13 +89,13 @@ export class CommitRelease {
       isReceiving = false
     }
     for (;;) {
-      await clock.sleep(LOOK_EVERY_MS, signal)
+      await clock.sleep(POLL_MS, signal)
       if (signal.aborted || server.state !== 'running') return
-      // Without an answer the agent still starts its WAL receiver: a server that is too busy to answer needs it all the more.
-      const look = await sql.look(signal)
-      if (look.kind !== 'observed') continue
-      if (!this.#isNeeded(look.observation)) return
-      if (!isReceiving && look.observation.commitsWaitFor === 'standby') void receive()
+      // A server that does not answer changes nothing: a running receiver stays, and no new one is started.
+      const observed = await sql.look(signal)
+      if (observed.kind !== 'observed') continue
+      if (!this.#isNeeded(observed.observation)) return
+      if (!isReceiving && observed.observation.commitsWaitFor === 'standby') void receive()
     }
   }
 
@@ -108,7 +108,11 @@ export class CommitRelease {
     const keywords = { ...sql.superuserKeywords, replication: 'database', application_name: STRICT_PLACEHOLDER }
     const connection = sql.connector.connection(keywords)
     const ask = async (call: string): Promise<string> => {
-      const outcome = await connection.query(`SELECT pg_catalog.${call} AS value`, [], budgetOf(clock, ASK_MS, signal))
+      const outcome = await connection.query(
+        `SELECT pg_catalog.${call} AS value`,
+        [],
+        budgetOf(clock, QUERY_LIMIT_MS, signal),
+      )
       if (outcome.kind !== 'rows') throw new Error(failureText(outcome))
       return textColumn(outcome.rows[0] ?? {}, 'value')
     }
