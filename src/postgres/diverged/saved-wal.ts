@@ -22,7 +22,7 @@ const RESERVE_BYTES = 256 * 1024 ** 2
 
 export interface WalFiles {
   readonly path: string
-  readonly segmentBytes: readNumber
+  readonly segmentBytes: number
   /** The most valuable segments come first. */
   readonly segments: readonly string[]
   readonly historyFiles: readonly string[]
@@ -33,9 +33,9 @@ export interface WalFiles {
  * The rejoin needs room too, so a save takes at most half of the free space and leaves 256 MB.
  */
 export function saveLimit(
-  maxBytes: readNumber,
-  freeBytes: readNumber,
-): { readonly bytes: readNumber; readonly reason: string } {
+  maxBytes: number,
+  freeBytes: number,
+): { readonly bytes: number; readonly reason: string } {
   const spare = Math.max(0, Math.min(freeBytes / 2, freeBytes - RESERVE_BYTES))
   return spare < maxBytes
     ? { bytes: spare, reason: `the disk of diverged_wal.dir has only ${bytesText(freeBytes)} free` }
@@ -156,7 +156,7 @@ export class SavedWal {
   }
 
   /** Deletes the WAL of older saves, the oldest first, to stay within `diverged_wal.max_size`. Their reports stay. */
-  async #makeRoom(directory: string, bytes: readNumber): Promise<void> {
+  async #makeRoom(directory: string, bytes: number): Promise<void> {
     const { config, log } = this.#context
     const others = (await this.#readReports()).filter((one) => one.directory !== directory && one.saved_bytes > 0)
     let total = bytes
