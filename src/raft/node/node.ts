@@ -35,10 +35,10 @@ type Attempt =
 
 /** After this time without an answer, another attempt starts beside the first. */
 const ATTEMPT_MS = 2000
-const AGAIN_PAUSE_MS = 50
+const RETRY_PAUSE_MS = 50
 const CHECK_EVERY_MS = 1000
 /** How long a leader that stops waits for its successor. */
-const HAND_ON_MS = 500
+const TRANSFER_MS = 500
 /** A member without a leader asks the others for the cause once in this many of its periodic checks (`#checkPeers`). */
 const EXPLAIN_EVERY_CHECKS = 6
 
@@ -62,7 +62,7 @@ export class RaftNode implements KeyAccess {
   readonly #newGroup = randomBytes(8).toString('hex')
   /** The group of this member's first snapshot. It stands in for the group ID until that snapshot is applied. */
   #firstGroup: string | null = null
-  readonly #end = new AbortController()
+  readonly #stopping = new AbortController()
   readonly #leaderListeners = new Set<(leader: NodeId | null) => void>()
   #forwardedCount = 0
   #tasks: readonly Promise<void>[] = []
@@ -122,7 +122,7 @@ export class RaftNode implements KeyAccess {
         const own = deps.asWitness?.(body) ?? this.#succession.answer(body)
         void (own ?? service.answer(body, this.#isOtherGroup(group))).then(answer)
       },
-      onLost: (address) => this.#onLost(address),
+      onLost: (address) => this.#onConnectionLost(address),
       onConnected: (address) => this.#onConnected(address),
     })
     this.#joining = new Joining({
@@ -164,7 +164,7 @@ export class RaftNode implements KeyAccess {
       return { kind: 'impossible', text: `raft: cannot listen at ${bind.host ?? '*'}:${bind.port}: ${problem}` }
     }
     node.#driver.start()
-    const { signal } = node.#end
+    const { signal } = node.#stopping
     node.#tasks = [node.#succession.run(signal), node.#joining.run(signal), node.#checkPeers(), node.#ensureGroupId()]
     return { kind: 'started', node }
   }
@@ -222,7 +222,7 @@ export class RaftNode implements KeyAccess {
         if (called.kind === 'answer' && 'failed' in called.body && !('again' in called.body)) return null
         reason = called.kind === 'answer' ? 'not yet carried out' : called.reason
       }
-      await this.#deps.clock.sleep(AGAIN_PAUSE_MS, budget.signal)
+      await this.#deps.clock.sleep(RETRY_PAUSE_MS, budget.signal)
     }
     return reason
   }
@@ -241,13 +241,14 @@ export class RaftNode implements KeyAccess {
     return () => this.#leaderListeners.delete(listener)
   }
 
+  /** Commits a command through the leader, and retries until the budget ends. */
   async submit(command: Command, budget: Budget): Promise<SubmitOutcome> {
     const attempt = (limited: Budget): Promise<Attempt> => this.#attempt(command, limited)
-    const outcome = await firstSuccess(budget, this.#pacing(budget), attempt, ({ kind }) => kind === 'result')
+    const outcome = await firstSuccess(budget, this.#retryPacing(budget), attempt, ({ kind }) => kind === 'result')
     if (outcome?.kind !== 'result')
-      return { kind: 'unknown', reason: this.#obstacle ?? outcome?.reason ?? 'no time left' }
-    // Waiting until the entry is applied here lets the writer find its own write in the copy. A late log is not awaited, because a majority has
-    // the entry already.
+      return { kind: 'unknown', reason: this.#whyUnusable ?? outcome?.reason ?? 'no time left' }
+    // Waiting until the entry is applied here lets the writer read its own write. The wait is skipped while this member's disk is slow, because a
+    // majority has the entry already.
     if (!budget.signal.aborted && !this.isLogLate) await this.#untilApplied(outcome.index, budget)
     return { kind: 'result', result: outcome.result }
   }
@@ -312,8 +313,8 @@ export class RaftNode implements KeyAccess {
   }
 
   /**
-   * Like `whenCurrent`, but while this member's log is late it also asks the leader for the keys, as a client would. The first answer counts, so
-   * a disk that is only slow loses nothing by that.
+   * Like `whenCurrent`, but while a slow write to this member's log holds back its copy of the keys, it also asks the leader for them, as a client
+   * would. The first answer counts. `current` means that the local copy is up to date.
    */
   async readDespiteLog(prefix: string, budget: Budget): Promise<ReadOutcome | { readonly kind: 'current' }> {
     const { clock } = this.#deps
@@ -321,15 +322,21 @@ export class RaftNode implements KeyAccess {
     const end = (): void => over.abort()
     if (budget.signal.aborted) end()
     budget.signal.addEventListener('abort', end)
-    const both = { ...budget, signal: over.signal }
-    const isWanted = (): boolean => this.isLogLate && !this.replica.raft.isLeader
+    const sharedBudget = { ...budget, signal: over.signal }
+    const mustAskLeader = (): boolean => this.isLogLate && !this.replica.raft.isLeader
     const fromLeader = async (): Promise<readonly KeyValue[] | null> => {
-      if (!(await pollUntil(clock, { everyMs: AGAIN_PAUSE_MS, signal: both.signal }, isWanted))) return null
-      const keys = await firstSuccess(both, this.#pacing(both), (one) => this.#readAtLeader(prefix, one), Boolean)
+      if (!(await pollUntil(clock, { everyMs: RETRY_PAUSE_MS, signal: sharedBudget.signal }, mustAskLeader)))
+        return null
+      const keys = await firstSuccess(
+        sharedBudget,
+        this.#retryPacing(sharedBudget),
+        (one) => this.#readAtLeader(prefix, one),
+        Boolean,
+      )
       if (keys) end()
       return keys ?? null
     }
-    const [trouble, keys] = await Promise.all([this.whenCurrent(both).finally(end), fromLeader()])
+    const [trouble, keys] = await Promise.all([this.whenCurrent(sharedBudget).finally(end), fromLeader()])
     budget.signal.removeEventListener('abort', end)
     if (keys) return { kind: 'keys', keys }
     return trouble === null ? { kind: 'current' } : { kind: 'unknown', reason: trouble }
@@ -358,10 +365,10 @@ export class RaftNode implements KeyAccess {
    * @returns `null` on success, or why that could not be confirmed
    */
   async whenCurrent(budget: Budget): Promise<string | null> {
-    if (await firstSuccess(budget, this.#pacing(budget), (limited) => this.#confirmCurrent(limited), Boolean))
+    if (await firstSuccess(budget, this.#retryPacing(budget), (limited) => this.#confirmCurrent(limited), Boolean))
       return null
     return (
-      this.#obstacle ??
+      this.#whyUnusable ??
       (this.replica.raft.leader === null ? 'raft: no leader elected' : 'raft: the leader does not answer')
     )
   }
@@ -386,7 +393,7 @@ export class RaftNode implements KeyAccess {
   /** Stops this member. A leader first transfers its leadership. */
   async stop(): Promise<void> {
     if (this.failure === null) await this.handOn()
-    this.#end.abort()
+    this.#stopping.abort()
     this.#leaderChange.abort()
     await Promise.all(this.#tasks)
     await this.#mesh.close()
@@ -403,29 +410,30 @@ export class RaftNode implements KeyAccess {
     if (!successor || !raft.transfer(successor.id)) return
     this.#driver.kick()
     const { signal } = this.#leaderChange
-    await clock.sleep(HAND_ON_MS, signal)
+    await clock.sleep(TRANSFER_MS, signal)
   }
 
   #mayTry(budget: Budget): boolean {
     const isOver = budget.signal.aborted || this.#deps.clock.now() >= budget.deadline
-    return !isOver && !this.#end.signal.aborted && this.#obstacle === null
+    return !isOver && !this.#stopping.signal.aborted && this.#whyUnusable === null
   }
 
   /** Why no request can succeed: this member has failed, or `matriarchctl recover` has left it out of the new group. */
-  get #obstacle(): string | null {
+  get #whyUnusable(): string | null {
     return this.failure ?? this.#succession.dismissal
   }
 
-  #pacing(budget: Budget): Pacing {
+  /** Tells `firstSuccess` when to start another attempt. */
+  #retryPacing(budget: Budget): Pacing {
     return {
       mayTry: () => this.#mayTry(budget),
-      headStart: () => this.#whileSameLeader(budget),
+      headStart: () => this.#parallelAttemptDelay(budget),
       pause: () => this.#pause(budget),
     }
   }
 
   /** The delay after which another attempt starts beside a running one. It ends early when the leader changes. */
-  #whileSameLeader(budget: Budget): ReturnType<Pacing['headStart']> {
+  #parallelAttemptDelay(budget: Budget): ReturnType<Pacing['headStart']> {
     const { clock } = this.#deps
     const limited = atMost(clock, budget, ATTEMPT_MS)
     const change = new AbortController()
@@ -448,7 +456,7 @@ export class RaftNode implements KeyAccess {
   /** Pauses briefly, or until the leader changes. */
   async #pause(budget: Budget): Promise<void> {
     if (!this.#mayTry(budget)) return
-    const time = this.#deps.clock.deadline(atMost(this.#deps.clock, budget, AGAIN_PAUSE_MS).deadline, budget.signal)
+    const time = this.#deps.clock.deadline(atMost(this.#deps.clock, budget, RETRY_PAUSE_MS).deadline, budget.signal)
     const { signal } = this.#leaderChange
     await new Promise<void>((resolve) => {
       const done = (): void => {
@@ -492,7 +500,7 @@ export class RaftNode implements KeyAccess {
   /** A group that an earlier release founded gets its ID from the first member whose release supports IDs. */
   async #ensureGroupId(): Promise<void> {
     const { clock } = this.#deps
-    const { signal } = this.#end
+    const { signal } = this.#stopping
     const session = new Session(this)
     while (!signal.aborted && this.replica.group === null) {
       if (this.#joining.isSettled)
@@ -504,14 +512,14 @@ export class RaftNode implements KeyAccess {
   #onLeader(leader: NodeId | null): void {
     this.#leaderChange.abort()
     this.#leaderChange = new AbortController()
-    if (this.#end.signal.aborted) this.#leaderChange.abort()
+    if (this.#stopping.signal.aborted) this.#leaderChange.abort()
     const { log } = this.#deps
     if (leader === null) log.info('raft: no leader elected')
     else log.info(`raft: ${addressOf(leader)} leads the group in term ${this.replica.raft.term}`)
     for (const listener of this.#leaderListeners) listener(leader)
   }
 
-  #onLost(address: string): void {
+  #onConnectionLost(address: string): void {
     for (const { id } of this.replica.raft.status.followers) {
       if (addressOf(id) === address) this.replica.raft.reportLost(id)
     }
@@ -526,7 +534,7 @@ export class RaftNode implements KeyAccess {
 
   /** Runs every second: keeps the connections in line with the membership, pings the peers, and asks them why no leader is heard. */
   async #checkPeers(): Promise<void> {
-    const { signal } = this.#end
+    const { signal } = this.#stopping
     for (let leaderlessChecks = 0; !signal.aborted; ) {
       leaderlessChecks = this.#joining.isSettled && this.replica.raft.leader === null ? leaderlessChecks + 1 : 0
       if (leaderlessChecks > 0 && leaderlessChecks % EXPLAIN_EVERY_CHECKS === 0)
