@@ -15,7 +15,7 @@ import { endExpiredState } from './situation/lifetimes.ts'
 import { situationOf } from './situation/situation.ts'
 import { type Survey, survey, surveyOutage } from './situation/survey.ts'
 import { upkeep } from './situation/upkeep.ts'
-import { hasOtherStandbys } from './sync/placeholder.ts'
+import { expectsStandbys } from './sync/placeholder.ts'
 import { resumeStrictMode } from './sync/suspension.ts'
 import { loadView, newCycle } from './view-loading.ts'
 import type { Cycle, Ha } from './world.ts'
@@ -63,7 +63,7 @@ async function cycle(ha: Ha, signal: AbortSignal): Promise<CycleResult> {
   // The member key is published even after an exception. If it expired, this member would lose its slots and its vote.
   const outcome = await guarded(ha, async () => {
     // A running promotion has already decided whether standbys are expected.
-    if (ha.actions.running?.kind !== 'promote') ha.configuration.expectStandbys(hasOtherStandbys(c))
+    if (ha.actions.running?.kind !== 'promote') ha.configuration.expectStandbys(expectsStandbys(c))
     const facts = await survey(c)
     const done = await doDuty(c, facts)
     if (c.storeFailed) return done

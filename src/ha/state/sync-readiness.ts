@@ -42,6 +42,8 @@ export interface SyncReadiness {
   readonly crashedLeader: string | null
   /** Since when there has been no proof that commits wait for standbys, although they should do so now or after a promotion. */
   readonly unenforcedSince: Instant | null
+  /** The members that could have been this member's standbys after a change of leader, and when their keys last showed that. */
+  readonly otherStandbys: { readonly names: readonly string[]; readonly seenAt: Instant } | null
 }
 
 /** A leader's wait for its standbys, before its promotion. */

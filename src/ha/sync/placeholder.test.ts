@@ -44,6 +44,22 @@ test('a standby expects to have a synchronous standby after its promotion only i
   assert.equal(await expectsStandbys(pair), false)
 })
 
+test('a standby keeps its placeholder while the key of the third member is missing for a moment, but not once that member stays away', async () => {
+  const s = standby({ ...ON, loop_wait: 10, retry_timeout: 10 })
+  assert.equal(await expectsStandbys(s), true)
+  s.keys.delete('members/c')
+  s.nowMs += 20_000
+  assert.equal(await expectsStandbys(s), true)
+  s.nowMs += 10_000
+  assert.equal(await expectsStandbys(s), false)
+})
+
+test('a standby gives up its placeholder at once when the third member gets the tag nosync', async () => {
+  const s = standby()
+  assert.equal(await expectsStandbys(s), true)
+  assert.equal(await expectsStandbys(s.member('c', { tags: { nosync: true } })), false)
+})
+
 /** The leader `b` has stopped for a switchover to `a`. The checkpointer of `a` is busy, and has not read the new `synchronous_standby_names`. */
 function switchover(config: JsonObject = ON): Scene {
   const s = standby(config).leader(null).member('b', { role: 'demoted', state: 'stopped' })

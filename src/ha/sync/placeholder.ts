@@ -5,7 +5,7 @@
  * that proof is missing for long.
  */
 import { isNofailover } from '../../cluster/keys/tags.ts'
-import { lockOwner } from '../../cluster/keys/view.ts'
+import { lockOwner, memberNamed } from '../../cluster/keys/view.ts'
 import { NameSet } from '../../cluster/name-set.ts'
 import { minimumSync, syncMode, wantedSync } from '../../cluster/settings/settings.ts'
 import { elapsedMs } from '../../cluster/time.ts'
@@ -26,9 +26,28 @@ type Scope = ServerScope & Leader & Pick<Cycle, 'clock' | 'identity' | 'problems
 const REPORT_AFTER_CYCLES = 1.5
 
 /** Whether this member would have a standby after a change of leader. The former leader does not count, because it may be lost. */
-export function hasOtherStandbys(c: Leader): boolean {
+function hasOtherStandbys(c: Leader): boolean {
+  return otherStandbys(c).length > 0
+}
+
+function otherStandbys(c: Leader): readonly string[] {
   const leaders = new NameSet([c.view.sync.leader, lockOwner(c.view)].filter((name) => name !== null))
-  return wantedSync(c.settings) > 0 && possibleStandbys(c).some(({ name }) => !leaders.has(name))
+  const names = wantedSync(c.settings) > 0 ? possibleStandbys(c).map(({ name }) => name) : []
+  return names.filter((name) => !leaders.has(name))
+}
+
+/**
+ * Whether this member needs the placeholder as a standby. A member whose key has just vanished still counts, because after a lost DCS session
+ * it writes the key again in its next cycle. Removing the placeholder for that moment would void the proof that the checkpointer has read it.
+ */
+export function expectsStandbys(c: Leader & Pick<Cycle, 'memory' | 'clock'>): boolean {
+  const { memory, settings, view } = c
+  const [names, now] = [otherStandbys(c), c.clock.now()]
+  if (names.length > 0) noteSync(memory, { otherStandbys: { names, seenAt: now } })
+  const last = memory.sync.otherStandbys
+  // The last sight may be one cycle old when the key vanishes, and its member needs up to another cycle.
+  const isRecent = last !== null && elapsedMs(last.seenAt, now) < 2 * settings.loopWaitMs + settings.retryTimeoutMs
+  return names.length > 0 || (isRecent && last.names.some((name) => !memberNamed(view, name)))
 }
 
 /**

@@ -18,6 +18,7 @@ export const NO_READINESS: SyncReadiness = {
   awaitedSince: null,
   crashedLeader: null,
   unenforcedSince: null,
+  otherStandbys: null,
 }
 
 type Known = Pick<Memory, 'sync'>
