@@ -4063,6 +4063,9 @@ components:
             incomplete:
               description: Its data directory may lack WAL that it has confirmed; see the problem wal_incomplete
               type: boolean
+        heard_timeline:
+          description: A timeline that the agent has heard of and the DCS lacks, as after a restore of the DCS. While the server answers, it is in vote instead
+          type: integer
         wal_on_disk:
           description: 'The least WAL position of a server that is about to start, or null until the agent has read it. Absent while the server answers, and if it stays stopped'
           type: [object, 'null']

@@ -156,6 +156,8 @@ export interface MemberStatus {
     /** Its data directory may lack WAL that it has confirmed; see the problem wal_incomplete */
     readonly incomplete?: boolean
   }
+  /** A timeline that the agent has heard of and the DCS lacks, as after a restore of the DCS. While the server answers, it is in vote instead */
+  readonly heard_timeline?: number
   /** The least WAL position of a server that is about to start, or null until the agent has read it. Absent while the server answers, and if it stays stopped */
   readonly wal_on_disk?: {
     /** Byte position in the WAL */

@@ -339,3 +339,13 @@ test('a rehearsal returns the login to the named upstream, and nothing from a me
   assert.equal((await ask(knowing))?.error, 'bad password')
   assert.equal(await ask(older), null)
 })
+
+test('a timeline that a member has heard of is read even if that member gives no WAL position', () => {
+  const heard = (document: object) => readPeerStatus('b', JSON.stringify(document)).heardTimeline
+  const standby = { state: 'running', role: 'replica', xlog: { replayed_location: 7 } }
+  assert.equal(heard({ state: 'starting', heard_timeline: 4 }), 4)
+  assert.equal(heard({ ...standby, vote: { wal_end: null, heard_timeline: 4 } }), 4)
+  assert.equal(heard({ ...standby, vote: { wal_end: 7, heard_timeline: 4 } }), 4)
+  assert.equal(heard(standby), undefined)
+  assert.equal(heard({ state: 'starting', heard_timeline: 'many' }), undefined)
+})

@@ -6,7 +6,7 @@ import { parseVote } from '../cluster/reports/vote.ts'
 import { isObject, type Json, type JsonObject, parseJson } from '../cluster/text/json.ts'
 import { isTruthy } from '../cluster/text/values.ts'
 import { maxLsn, parseLsn, ZERO_LSN } from '../cluster/wal/lsn.ts'
-import { parseTimeline } from '../cluster/wal/timeline.ts'
+import { parseTimeline, type Timeline } from '../cluster/wal/timeline.ts'
 import { walEnd } from '../cluster/wal/wal-end.ts'
 import type { PeerStatus } from '../ports/peers.ts'
 
@@ -22,7 +22,17 @@ export function readPeerStatus(name: string, body: string): PeerStatus {
   const isPrimary = status.kind === 'reachable' && !status.inRecovery
   if (wrongAnswerer(name, document) !== null) return isPrimary ? status : { kind: 'unreachable', name }
   const record = isObject(document) ? document['partner_record'] : undefined
-  return record === undefined ? status : { ...status, partnerRecord: parsePartnerRecord(record) }
+  const heardTimeline = isObject(document) ? heardIn(document) : null
+  return {
+    ...status,
+    ...(record === undefined ? {} : { partnerRecord: parsePartnerRecord(record) }),
+    ...(heardTimeline ? { heardTimeline } : {}),
+  }
+}
+
+/** A standby has that timeline in its vote. A member whose server does not answer has no vote. */
+function heardIn(document: JsonObject): Timeline | null {
+  return parseVote(document['vote'])?.heardTimeline ?? parseTimeline(document['heard_timeline'])
 }
 
 function statusIn(name: string, document: Json | undefined): PeerStatus {
@@ -53,7 +63,6 @@ function statusIn(name: string, document: Json | undefined): PeerStatus {
     ...(vote?.replayed ? { replayed: vote.replayed } : {}),
     ...(vote?.promotionFailed ? { promotionFailed: true } : {}),
     ...(vote?.seesPrimary ? { seesPrimary: vote.seesPrimary } : {}),
-    ...(vote?.heardTimeline ? { heardTimeline: vote.heardTimeline } : {}),
     ...(vote?.replayWaits ? { replayWaits: true } : {}),
     role,
     timeline: parseTimeline(document['timeline']),

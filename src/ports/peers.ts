@@ -12,6 +12,8 @@ import type { Budget } from './clock.ts'
 export type PeerStatus = ServerStatus & {
   /** The member was the primary when it lost the DCS, and had seen this of the partner site. Patroni and older releases leave it out. */
   readonly partnerRecord?: PartnerRecord | 'damaged'
+  /** A timeline that the member knows to exist and the DCS lacks, as after a restore of the DCS. Before 5.6 only a running standby reports it. */
+  readonly heardTimeline?: Timeline
 }
 
 /** `unreachable` means that the member gives no WAL position that an election can use, even if its agent answers. */
@@ -43,8 +45,6 @@ type ServerStatus =
        */
       readonly follows?: string | null
       readonly replayed?: ReplayPoint
-      /** A timeline that the member knows to exist and the DCS lacks, as after a restore of the DCS. */
-      readonly heardTimeline?: Timeline
       readonly replayWaits?: true
       readonly promotionFailed?: true
       readonly seesPrimary?: string

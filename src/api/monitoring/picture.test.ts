@@ -113,6 +113,12 @@ describe('5.1 which keys the status document has', () => {
     assert.equal(onDisk(null), undefined)
   })
 
+  test('a member whose server does not answer reports a timeline that the DCS lacks as heard_timeline', () => {
+    const status = statusOf({ state: 'starting', heardTimeline: timeline(4) })
+    assert.equal(document(status, FAILED)['heard_timeline'], 4)
+    assert.equal(document(statusOf({ state: 'starting' }), FAILED)['heard_timeline'], undefined)
+  })
+
   test('a server that should be running but does not answer has the state unknown, and no xlog', () => {
     assert.equal(document(statusOf(), FAILED)['state'], 'unknown')
     assert.equal(document(statusOf({ state: 'starting' }), FAILED)['state'], 'starting')

@@ -96,6 +96,7 @@ export function statusDocument(snapshot: Picture): JsonObject {
     ...flag('watchdog_failed', status.watchdogFailed),
     ...flag('lacks_standby', observation !== null && lacksStandby(status, observation)),
     ...(observation ? votePart(status, observation) : walOnDiskPart(status)),
+    ...(!observation && status.heardTimeline ? { heard_timeline: status.heardTimeline } : {}),
     ...(status.partnerRecord ? { partner_record: printPartnerRecord(status.partnerRecord) } : {}),
     ...clonePart(status),
     ...logPart(status),

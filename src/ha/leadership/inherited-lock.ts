@@ -101,13 +101,14 @@ async function objectionOf(
   own: Pick<InheritedLockFacts, 'position' | 'timeline'>,
 ): Promise<string | null> {
   const { view, settings, memory, name, log } = c
-  const { lockedView, trust } = memory.store
+  const { lockedView } = memory.store
   const others = otherAddresses({ view, settings, name, lockedView })
   // If this is a cloned member, the lock under its name may belong to the original.
   const { leader: last } = view.status
   const namesake = last?.name === name && last.apiUrl !== c.identity().apiUrl ? [{ name, apiUrl: last.apiUrl }] : []
   const answers = await askMembers(c, [...others, ...namesake])
   noteTimelines(memory, answers)
+  const { trust } = memory.store
   const { objection, notes } = decide(rules, { view, settings, name, trust, answers, ...own })
   for (const { level, text } of notes) log[level](text)
   return objection && objection.because

@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { timeline } from '../../cluster/wal/timeline.ts'
 import { Scene } from '../testing/scene.ts'
 
 /** The timeline numbers that were reserved in the DCS. */
@@ -157,4 +158,15 @@ test('after a manual failover in a pause, a server that the DBA makes a standby 
   assert.equal((await s.cycle()).rule, 'promote-by-acquiring')
   s.server.role = 'replica'
   assert.equal((await s.cycle()).rule, 'paused-lock-removed-not-primary')
+})
+
+test('a promotion skips a timeline that only a stopped member knows of, even if this agent has no sign of a restored DCS', async () => {
+  const s = new Scene().leader('b').member('c')
+  await s.cycle()
+  const { memory } = s.ha
+  memory.store = { ...memory.store, trust: { ...memory.store.trust, isConfirmed: true } }
+  s.leader(null).peers.set('c', { kind: 'unreachable', name: 'c', stopped: true, heardTimeline: timeline(2) })
+  const taken = reservations(s)
+  assert.equal((await s.cycle()).rule, 'promote-by-acquiring')
+  assert.deepEqual(taken, [3])
 })

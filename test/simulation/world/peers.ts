@@ -94,7 +94,11 @@ export class SimPeers implements Peers {
     const unreachable: PeerStatus = { kind: 'unreachable', name }
     return this.#request<PeerStatus>(apiUrl, budget, unreachable, (agent, send) => {
       const partnerRecord = offeredRecord(agent.ha.memory)
-      const reply = (status: PeerStatus): void => send(partnerRecord ? { ...status, partnerRecord } : status)
+      const reply = (status: PeerStatus): void => {
+        const isPrimary = status.kind === 'reachable' && !status.inRecovery
+        const heardTimeline = isPrimary ? undefined : voterFacts(agent.ha).heardTimeline
+        send({ ...status, ...(partnerRecord ? { partnerRecord } : {}), ...(heardTimeline ? { heardTimeline } : {}) })
+      }
       const { postmaster } = agent.host.server
       const failsafeActive = isFailsafeActive(agent.ha)
       const { state, role } = agent.postgres.postgres
@@ -128,7 +132,6 @@ export class SimPeers implements Peers {
           ...(vote?.replayed ? { replayed: vote.replayed } : {}),
           ...(vote?.promotionFailed ? { promotionFailed: true } : {}),
           ...(vote?.seesPrimary ? { seesPrimary: vote.seesPrimary } : {}),
-          ...(vote?.heardTimeline ? { heardTimeline: vote.heardTimeline } : {}),
           role: agent.postgres.postgres.role,
           // As in the real REST API, a replica reports the timeline that its agent remembers.
           timeline: seen.inRecovery ? agent.ha.memory.position.timeline : seen.timeline,

@@ -25,6 +25,8 @@ export interface DcsTrust {
   /** The highest version of `sync`, and the highest timeline that was reserved or that a member was on, since a working primary was last seen. */
   readonly syncVersion: Version | null
   readonly timeline: number
+  /** The highest timeline in the members' answers since then, even while the keys are confirmed. It proves no restore, but a promotion skips it. */
+  readonly answeredTimeline: number
   /** The version of a `failover` key that was already there after a gap or a rollback: it may come from a snapshot. */
   readonly foundRequest: Version | null
   /**
@@ -52,6 +54,7 @@ export const NO_TRUST: DcsTrust = {
   listedSince: null,
   syncVersion: null,
   timeline: 0,
+  answeredTimeline: 0,
   foundRequest: null,
   renewedAfter: null,
   renewal: null,
@@ -77,11 +80,9 @@ export function walOf(peer: PeerStatus): { readonly lsn: Lsn; readonly timeline:
  * has stopped answering.
  */
 export function trustAfterAnswers(trust: DcsTrust, answers: readonly PeerStatus[]): DcsTrust {
-  if (trust.isConfirmed) return trust
-  const timelines = answers.map((peer) =>
-    Math.max(walOf(peer)?.timeline ?? 0, (peer.kind === 'reachable' && peer.heardTimeline) || 0),
-  )
-  return { ...trust, timeline: Math.max(trust.timeline, ...timelines) }
+  const timelines = answers.map((peer) => Math.max(walOf(peer)?.timeline ?? 0, peer.heardTimeline ?? 0))
+  const timeline = trust.isConfirmed ? trust.timeline : Math.max(trust.timeline, ...timelines)
+  return { ...trust, timeline, answeredTimeline: Math.max(trust.answeredTimeline, ...timelines) }
 }
 
 /** Whether the last read of the DCS was so long before `now` that another member may have won and lost the lock unseen. */
@@ -107,10 +108,11 @@ export function trustAfterRead(
     status: status.version,
     sync: sync.version,
   }
-  const current = { syncVersion: sync.version, timeline: status.timeline ?? 0 }
+  const current = { syncVersion: sync.version, timeline: status.timeline ?? 0, answeredTimeline: 0 }
   const highest = {
     syncVersion: isOlder(sync.version, trust.syncVersion) ? trust.syncVersion : sync.version,
     timeline: Math.max(current.timeline, trust.timeline),
+    answeredTimeline: trust.answeredTimeline,
   }
   const { previous } = trust
   const mark = status.leader?.renewal
