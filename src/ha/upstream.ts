@@ -29,8 +29,20 @@ export function chooseUpstream(
   const named = source && isOldPrimary(c.view, source) ? null : source
   const ahead = isLocked(c.view) ? null : memberNamed(c.view, c.memory.freeLock.catchUpFrom)
   const member = ahead ?? named ?? leaderMember(c.view) ?? lastLeader(c)
-  if (!member || member.name === c.name) return null
+  if (!member || member.name === c.name || isWithheld(c)) return null
   return withStandbyCommands(c, { kind: 'member', member, ...(ahead ? { withoutSlot: true } : {}) })
+}
+
+/**
+ * Whether the cluster may have another history under the number of the local timeline (data/reused-timeline.ts). On a mere sign, the standby still
+ * streams during an election, and from a leader that is on that timeline before its promotion, because such a leader may wait for this standby.
+ */
+function isWithheld({ view, settings, memory }: Pick<Cycle, 'view' | 'settings' | 'memory'>): boolean {
+  const { reuse } = memory.divergence
+  if (reuse === null || settings.paused || settings.standbyCluster) return false
+  const leader = leaderMember(view)?.data
+  const hasTimeline = leader?.role === 'replica' && (leader.timeline ?? 0) >= reuse.timeline
+  return reuse.isProven || (isLocked(view) && !hasTimeline)
 }
 
 /**

@@ -34,6 +34,8 @@ export interface Recovery {
   /** The last WAL record of a stopped primary that is a real change, and not just the server's own bookkeeping; `null`: it cannot be found out. */
   lastChange(position: LocalPosition, signal: AbortSignal): Promise<LastChange | null>
   rewindSource(upstream: Upstream, signal: AbortSignal): Promise<RewindSource>
+  /** Compares the last WAL before a position, byte by byte, with the WAL that the leader has there. */
+  compareWal(upstream: Upstream, question: WalQuestion, signal: AbortSignal): Promise<WalMatch>
   /** Works on a primary or a standby, and needs only the replication user. @returns a text if the server does not answer */
   historyOf(upstream: Upstream, signal: AbortSignal): Promise<ServerHistory | string>
   /** Asks the server itself, whether or not its agent runs. */
@@ -71,6 +73,16 @@ export interface LocalPosition {
   readonly lsn: Lsn
   readonly inRecovery: boolean
 }
+
+/** By their timeline histories, the local server and `leader` have the same WAL on `timeline` up to `end`. */
+export interface WalQuestion {
+  readonly timeline: Timeline
+  readonly end: Lsn
+  readonly leader: Ancestry
+}
+
+/** `unknown`: one of the two servers does not have that WAL in `pg_wal`. */
+export type WalMatch = 'same' | 'differs' | 'unknown' | 'no answer'
 
 export interface MeasuredWal {
   readonly lsn: WalEnd

@@ -3,7 +3,7 @@ import { test } from 'node:test'
 import { lsn } from '../../cluster/wal/lsn.ts'
 import { historyExcerpt, type TimelineSwitch, timeline } from '../../cluster/wal/timeline.ts'
 import type { LastChange } from '../../ports/postgres-recovery.ts'
-import { compareHistories, lossOf, lossText } from './compare-histories.ts'
+import { compareHistories, lossOf, lossText, sharedWal } from './compare-histories.ts'
 
 /** Timeline 1 ended at LSN 100, and timeline 2 at LSN 200. The leader is on timeline 3. */
 const HISTORY: readonly TimelineSwitch[] = [
@@ -117,4 +117,23 @@ test('the WAL that the leader never had is described by timeline, position and s
   const unknown = 'is not in the history of b, from where on is not known'
   assert.equal(loss(4, 10, true, 0), `WAL on timeline 4 up to 0/A ${unknown}`)
   assert.equal(loss(2, 190, false, 0), `WAL on timeline 2 up to 0/BE ${unknown}`)
+})
+
+test('a member whose timeline began at another LSN than the earlier timeline of the leader with that number has diverged', () => {
+  const local = { timeline: timeline(2), lsn: lsn(150), inRecovery: true }
+  const history = [{ timeline: timeline(1), switchpoint: lsn(120), reason: 'no recovery target specified' }]
+  assert.equal(compareHistories(local, LEADER, { history, checkpointEnd: lsn(0) }).because, 'not-an-ancestor')
+})
+
+test('only WAL of the local timeline that the leader should have too is compared byte by byte', () => {
+  const comparedUpTo = (on: number, at: number): number | undefined => {
+    const local = { timeline: timeline(on), lsn: lsn(at), inRecovery: true }
+    const files = { history: HISTORY.slice(0, on - 1), checkpointEnd: lsn(0) }
+    return sharedWal(local, LEADER, files, compareHistories(local, LEADER, files))?.end
+  }
+  assert.deepEqual([comparedUpTo(2, 150), comparedUpTo(2, 250), comparedUpTo(3, 900)], [150, 200, 900])
+  assert.deepEqual(
+    [comparedUpTo(3, 200), comparedUpTo(3, 30_000), comparedUpTo(4, 900)],
+    [undefined, undefined, undefined],
+  )
 })

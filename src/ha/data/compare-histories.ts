@@ -4,9 +4,9 @@
  * a repair would discard.
  */
 import type { Lsn } from '../../cluster/wal/lsn.ts'
-import { printLsn } from '../../cluster/wal/lsn.ts'
+import { maxLsn, printLsn } from '../../cluster/wal/lsn.ts'
 import { type Ancestry, asWritten, type Timeline, type TimelineSwitch } from '../../cluster/wal/timeline.ts'
-import type { LastChange, LocalPosition } from '../../ports/postgres-recovery.ts'
+import type { LastChange, LocalPosition, WalQuestion } from '../../ports/postgres-recovery.ts'
 
 /** What the comparison found, in the words of the log. `switchpoint` is where the leader left the local timeline. */
 export interface HistoryComparison {
@@ -15,6 +15,7 @@ export interface HistoryComparison {
     | 'local-timeline-newer'
     | 'same-timeline'
     | 'number-used-twice'
+    | 'other-wal'
     | 'behind-switch'
     | 'past-switch'
     | 'shutdown-checkpoint-lost'
@@ -43,10 +44,12 @@ export function compareHistories(local: LocalPosition, leader: LeaderHistory, fi
   const { history } = leader
   const { checkpointEnd } = files
   if (local.timeline > leader.timeline) return { needed: true, because: 'local-timeline-newer', switchpoint: null }
-  if (local.timeline === leader.timeline) return compareOnOneNumber(local, leader, asWritten(files.history ?? []))
+  if (local.timeline === leader.timeline) return compareOnOneNumber(local, leader, files)
   const line = history.find((one) => one.timeline >= local.timeline)
   if (!line || line.timeline !== local.timeline) return { needed: true, because: 'not-an-ancestor', switchpoint: null }
   const { switchpoint } = line
+  // The leader's timeline of that number may have begun at another LSN. pg_rewind sees that, and goes back to the earlier one.
+  if (!cameTheSameWay(local, leader, files)) return { needed: true, because: 'not-an-ancestor', switchpoint: null }
   if (local.inRecovery) {
     const past = local.lsn > switchpoint
     return { needed: past, because: past ? 'past-switch' : 'behind-switch', switchpoint }
@@ -60,18 +63,44 @@ export function compareHistories(local: LocalPosition, leader: LeaderHistory, fi
  * Compares two servers whose timelines have the same number. If the DCS has lost its record of a promotion, two members may each have begun a
  * timeline with that number. PostgreSQL and pg_rewind take both for one timeline, so the WAL of one would be replayed on top of the other.
  */
-function compareOnOneNumber(
+function compareOnOneNumber(local: LocalPosition, leader: LeaderHistory, files: LocalFiles): HistoryComparison {
+  const isPrefix = cameTheSameWay(local, leader, files) && local.lsn <= leader.lsn
+  return { needed: !isPrefix, because: isPrefix ? 'same-timeline' : 'number-used-twice', switchpoint: null }
+}
+
+/** Whether the same switches lead to the number of the local timeline in both histories. */
+function cameTheSameWay(local: LocalPosition, leader: LeaderHistory, files: LocalFiles): boolean {
+  const own = asWritten(files.history ?? [])
+  const theirs = asWritten(leader.history).filter(({ timeline }) => timeline < local.timeline)
+  const isSame = (line: TimelineSwitch, i: number): boolean =>
+    line.timeline === theirs[i]?.timeline && line.switchpoint === theirs[i].switchpoint
+  // The history is empty if its file is missing, or only skips timeline numbers.
+  return own.length === 0 || (own.length === theirs.length && own.every(isSame))
+}
+
+/**
+ * The WAL on the local timeline that the leader has too, if the histories are to be believed. Two members that began one number at the same LSN
+ * have equal histories, so that WAL has to be compared as well. `null`: there is none.
+ */
+export function sharedWal(
   local: LocalPosition,
   leader: LeaderHistory,
-  ownHistory: readonly TimelineSwitch[],
-): HistoryComparison {
-  const history = asWritten(leader.history)
-  const isSame = (own: TimelineSwitch, i: number): boolean =>
-    own.timeline === history[i]?.timeline && own.switchpoint === history[i].switchpoint
-  // The history is empty if its file is missing, or only skips timeline numbers.
-  const cameTheSameWay = ownHistory.length === 0 || (ownHistory.length === history.length && ownHistory.every(isSame))
-  if (cameTheSameWay && local.lsn <= leader.lsn) return { needed: false, because: 'same-timeline', switchpoint: null }
-  return { needed: true, because: 'number-used-twice', switchpoint: null }
+  files: LocalFiles,
+  { because, switchpoint }: HistoryComparison,
+): WalQuestion | null {
+  const limit = because === 'same-timeline' ? leader.lsn : switchpoint
+  if (limit === null) return null
+  const own = maxLsn(local.lsn, files.checkpointEnd)
+  const end = own < limit ? own : limit
+  return end > (files.history?.at(-1)?.switchpoint ?? 0) ? { timeline: local.timeline, end, leader } : null
+}
+
+/** The result if that WAL differs. Nothing shows where the two histories part. */
+export const OTHER_WAL: HistoryComparison = { needed: true, because: 'other-wal', switchpoint: null }
+
+/** Whether the leader has another history under the number of the local timeline, which neither PostgreSQL nor pg_rewind would notice. */
+export function isNumberUsedTwice({ because }: HistoryComparison): boolean {
+  return because === 'number-used-twice' || because === 'other-wal'
 }
 
 /** What a member has that its leader never had, and that a rewind or a new copy throws away. */

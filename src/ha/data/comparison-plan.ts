@@ -47,7 +47,7 @@ export function isComparisonDue(known: Divergence, { server, leader, isPaused, n
   if (lastRepair === 'failed' && known.awaitsRemoval && !isPaused && now >= known.retryAt) return true
   // The files of a stopped server may have changed in any way, unless a repair was the last to touch them.
   if (server === 'stopped') return lastRepair === null
-  if (server.isAstray) return true
+  if (server.isAstray || (known.reuse !== null && leader !== null && lastRepair !== 'failed')) return true
   if (leader === null || lastRepair === 'failed' || server.isAheadOfDcs) return false
   // A standby whose history matched the last leader's connects to the new leader before any comparison, because commits may be waiting for it.
   return clearedFor === null || (!server.isTurning && !countsFor(clearedFor, leader))

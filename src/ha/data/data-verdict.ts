@@ -7,9 +7,10 @@ import type { HistoryComparison, LeaderHistory } from './compare-histories.ts'
  * - `other-system`: the system identifiers differ.
  * - `unreadable-wal`: the local WAL cannot be read, so its content is unknown.
  * - `more-wal`: the local WAL goes beyond the leader's, on its timeline or a later one.
+ * - `other-wal`: the leader has other WAL at the same position of the same timeline number, so the fork is unknown.
  * - `unproven`: nothing proves that the leader has the local commits, because the timelines differ or the local server is not running.
  */
-export type DataVerdict = 'replaceable' | 'other-system' | 'unreadable-wal' | 'more-wal' | 'unproven'
+export type DataVerdict = 'replaceable' | 'other-system' | 'unreadable-wal' | 'more-wal' | 'other-wal' | 'unproven'
 
 export interface DataFacts {
   readonly local: LocalPosition
@@ -25,6 +26,7 @@ export function judgeData({ local, leader, found, isOtherSystem, isWalReadable, 
   if (!isWalReadable) return 'unreadable-wal'
   if (local.timeline > leader.timeline || (local.timeline === leader.timeline && local.lsn > leader.lsn))
     return 'more-wal'
+  if (found.because === 'other-wal') return 'other-wal'
   if (found.because === 'past-switch' || found.because === 'shutdown-checkpoint-lost') return 'replaceable'
   // Even a member whose WAL ends before the switchpoint may have commits that the leader lacks, if the leader went on from an older disk and
   // wrote other WAL at the same positions.
@@ -33,7 +35,7 @@ export function judgeData({ local, leader, found, isOtherSystem, isWalReadable, 
 
 /** Whether the data may hold commits that the leader lacks. A new copy never deletes such data. */
 export function mayHoldRealData(verdict: DataVerdict | undefined): boolean {
-  return verdict === 'other-system' || verdict === 'unreadable-wal' || verdict === 'more-wal'
+  return verdict === 'other-system' || verdict === 'unreadable-wal' || verdict === 'more-wal' || verdict === 'other-wal'
 }
 
 /**
@@ -48,6 +50,7 @@ const DOUBTS: Readonly<Record<Exclude<DataVerdict, 'replaceable'>, string>> = {
   'other-system': "the leader's system identifier differs",
   'unreadable-wal': 'its WAL is unreadable',
   'more-wal': 'it has more WAL than the leader',
+  'other-wal': "its WAL differs from the leader's",
   unproven: 'nothing proves that the leader has its commits',
 }
 

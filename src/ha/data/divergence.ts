@@ -8,7 +8,7 @@ import { type Instant, LONG_AGO, later } from '../../cluster/time.ts'
 import { UNKNOWN_TIMELINE } from '../../cluster/wal/timeline.ts'
 import { type Upstream, upstreamName } from '../../ports/upstream.ts'
 import type { Memory } from '../memory.ts'
-import type { Divergence, Finding, Term } from '../state/divergence.ts'
+import type { Divergence, Finding, Reuse, Term } from '../state/divergence.ts'
 import type { Cycle, Ha } from '../world.ts'
 import { awaitsRepair, countsFor, isComparisonDue, type Seen } from './comparison-plan.ts'
 
@@ -19,6 +19,7 @@ const NOTHING_FOUND = { finding: null, isUnanswered: false, lastRepair: null } a
 export const NO_DIVERGENCE: Divergence = {
   clearedFor: null,
   judged: null,
+  reuse: null,
   ...NOTHING_FOUND,
   startCheckedAt: LONG_AGO,
   restartedFor: null,
@@ -37,11 +38,11 @@ function change(memory: Known, changes: Partial<Divergence>): void {
 
 /** Forgets a divergence that was found, because the data directory may have been replaced since that comparison of timeline histories. */
 export function forgetDivergence(memory: Known): void {
-  change(memory, NOTHING_FOUND)
+  change(memory, { ...NOTHING_FOUND, reuse: null })
 }
 
 export function endComparison({ memory }: { readonly memory: Known }): void {
-  change(memory, { ...NOTHING_FOUND, clearedFor: null })
+  change(memory, { ...NOTHING_FOUND, clearedFor: null, reuse: null })
 }
 
 /**
@@ -64,13 +65,13 @@ export async function review(c: Scope, source: Upstream | null, server: Seen, ma
 }
 
 /**
- * Marks a new comparison with the leader as due, but only if a repair could follow it. After a failed repair, that repair's error remains the
+ * Marks a new comparison with the leader as due, but only if a repair could follow it or the standby waits for it. After a failed repair, that repair's error remains the
  * obstacle to report.
  */
 export async function endClearance({ memory, recovery, signal }: Scope, source: Upstream | null): Promise<void> {
   if (mayNeedRepair(memory)) return
   const isPermitted = recovery.removeOnDivergedTimelines || memory.divergence.failures > 0
-  const obstacle = isPermitted ? null : await recovery.rewindObstacle(signal)
+  const obstacle = isPermitted || memory.divergence.reuse ? null : await recovery.rewindObstacle(signal)
   if (obstacle === null) noteQuestion(memory)
   else noteCleared(memory, source && termOf(source), obstacle)
 }
@@ -95,6 +96,10 @@ export function noteCleared(memory: Known, clearedFor: Term | null, obstacle: st
   change(memory, { ...NOTHING_FOUND, ...NOTHING_TO_REPAIR, clearedFor, obstacle })
 }
 
+export function noteReuse(memory: Known, reuse: Reuse | null): void {
+  change(memory, { reuse })
+}
+
 export function noteStartChecked(memory: Known, startCheckedAt: Instant): void {
   change(memory, { startCheckedAt })
 }
@@ -114,7 +119,7 @@ export function noteObstacle(memory: Known, obstacle: string): void {
 /** Records that a rewind or a new copy has replaced the data, so that the divergence that was found no longer applies. */
 export function noteNewData(memory: Known, lastRepair: 'rewound' | null = null): void {
   noteCleared(memory, memory.divergence.finding ?? memory.divergence.clearedFor)
-  change(memory, { lastRepair, judged: null })
+  change(memory, { lastRepair, judged: null, reuse: null })
 }
 
 /** Records a failed repair and sets a backoff, because each attempt stops the server and so interrupts its read-only clients. */

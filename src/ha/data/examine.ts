@@ -8,13 +8,21 @@ import { MISLED_REWIND, misleadsRewind } from '../../cluster/wal/misled-rewind.t
 import { historyExcerpt } from '../../cluster/wal/timeline.ts'
 import { isWalUnreadable } from '../../cluster/wal/wal-end.ts'
 import { withBudget } from '../../ports/clock.ts'
-import type { LastChange, LocalPosition, RewindSource } from '../../ports/postgres-recovery.ts'
+import type { LastChange, LocalPosition, RewindSource, WalMatch } from '../../ports/postgres-recovery.ts'
 import { type Upstream, upstreamName } from '../../ports/upstream.ts'
 import type { Cycle } from '../world.ts'
-import { compareHistories, type HistoryComparison, lossOf, lossText } from './compare-histories.ts'
+import {
+  compareHistories,
+  type HistoryComparison,
+  isNumberUsedTwice,
+  lossOf,
+  lossText,
+  OTHER_WAL,
+  sharedWal,
+} from './compare-histories.ts'
 import { awaitsRepair, isUnrepaired } from './comparison-plan.ts'
 import { type DataVerdict, judgeData } from './data-verdict.ts'
-import { noteCleared, noteFinding, noteJudged, noteObstacle, noteQuestion } from './divergence.ts'
+import { noteCleared, noteFinding, noteJudged, noteObstacle, noteQuestion, noteReuse } from './divergence.ts'
 
 type Scope = Pick<Cycle, 'memory' | 'clock' | 'signal' | 'dataDirectory' | 'postgres' | 'recovery'>
 
@@ -39,33 +47,45 @@ interface Examination {
   readonly verdict: DataVerdict
   /** pg_rewind would leave diverged changes behind, so only a new copy repairs the data. */
   readonly misleads: boolean
+  readonly wal: WalMatch
 }
 
 /** Compares the local data with what the leader's server has said, and remembers the verdict. */
 export async function examineData(
   c: Scope,
-  name: string,
+  source: Upstream,
   local: LocalPosition,
   leader: Extract<RewindSource, { kind: 'primary' }>,
 ): Promise<Examination> {
   const { recovery, dataDirectory, signal } = c
   const end = local.inRecovery ? local.lsn : await recovery.shutdownCheckpointEnd(local, signal)
   const history = (await dataDirectory.timelineHistory(local.timeline))?.switches ?? null
-  const found = compareHistories(local, leader, { history, checkpointEnd: end })
-  const lastChange = found.needed && !local.inRecovery ? await recovery.lastChange(local, signal) : null
   const own = await dataDirectory.systemIdentifier(signal)
+  const isOtherSystem = leader.systemIdentifier !== undefined && own !== null && leader.systemIdentifier !== own
+  const files = { history, checkpointEnd: end }
+  const byHistory = compareHistories(local, leader, files)
+  // The remote primary of a standby cluster need not let this member read its files.
+  const isComparable = source.kind === 'member' && !isOtherSystem && !isWalUnreadable(c.memory.wal.doubt)
+  const shared = isComparable ? sharedWal(local, leader, files, byHistory) : null
+  const wal = shared
+    ? await withBudget(c.clock, SOURCE_ANSWER_MS, signal, (budget) =>
+        recovery.compareWal(source, shared, budget.signal),
+      )
+    : 'unknown'
+  const found = wal === 'differs' ? OTHER_WAL : byHistory
+  const lastChange = found.needed && !local.inRecovery ? await recovery.lastChange(local, signal) : null
   const hasCheckpoint = local.inRecovery || end !== ZERO_LSN || lastChange !== null
   const verdict = judgeData({
     local,
     leader,
     found,
-    isOtherSystem: leader.systemIdentifier !== undefined && own !== null && leader.systemIdentifier !== own,
+    isOtherSystem,
     isWalReadable: hasCheckpoint && !isWalUnreadable(c.memory.wal.doubt),
     isRunning: c.postgres.isAlive(),
   })
-  noteJudged(c.memory, { leader: name, verdict, at: c.clock.now() })
+  noteJudged(c.memory, { leader: upstreamName(source), verdict, at: c.clock.now() })
   const misleads = found.needed && misleadsRewind({ timeline: local.timeline, history: history ?? [] }, leader)
-  return { found, end, lastChange, verdict, misleads }
+  return { found, end, lastChange, verdict, misleads, wal }
 }
 
 /** Asks the leader for its timeline history, and remembers how the local history compares with it. */
@@ -82,6 +102,8 @@ export async function compareWith(c: Scope & Pick<Cycle, 'journal' | 'log'>, sou
     const text = `The history of ${name} cannot be compared with the local one: ${leader.reason}`
     log[leader.refused ? 'warning' : 'info'](text)
     if (leader.refused) noteObstacle(memory, leader.reason)
+    // A mere sign of reuse must not keep a standby out for good, where the replication user may be the only one that can log in.
+    if (leader.refused && memory.divergence.reuse?.isProven === false) noteReuse(memory, null)
     return
   }
   if (leader.kind === 'in-recovery') {
@@ -89,7 +111,7 @@ export async function compareWith(c: Scope & Pick<Cycle, 'journal' | 'log'>, sou
     return
   }
   log.info(`primary_timeline=${leader.timeline}`)
-  const { found, end, lastChange, verdict, misleads } = await examineData(c, name, local, leader)
+  const { found, end, lastChange, verdict, misleads, wal } = await examineData(c, source, local, leader)
   const term = { name, timeline: leader.timeline }
   if (verdict === 'other-system') {
     log.error(`The system identifier of ${name}, ${leader.systemIdentifier}, is not that of the local data`)
@@ -97,7 +119,13 @@ export async function compareWith(c: Scope & Pick<Cycle, 'journal' | 'log'>, sou
   }
   if (leader.history.length > 0) log.info(`primary: history=${historyExcerpt(leader.history, local.timeline)}`)
   const loss = lossOf(local, found, { end, lastChange })
-  const numberUsedTwice = found.because === 'number-used-twice'
+  const numberUsedTwice = isNumberUsedTwice(found)
+  const { reuse } = memory.divergence
+  // A restarted standby replays its earlier timelines first, and those say nothing about the one in doubt.
+  if (reuse && (wal === 'no answer' || (!found.needed && local.timeline < reuse.timeline)))
+    return log.info(`The local WAL on timeline ${reuse.timeline} cannot be compared with that of ${name} yet`)
+  if (numberUsedTwice && source.kind === 'member') noteReuse(memory, { timeline: local.timeline, isProven: true })
+  else if (!found.needed) noteReuse(memory, null)
   const finding = { ...term, fork: found.switchpoint, numberUsedTwice, misleadsRewind: misleads, loss }
   if (found.needed) noteFinding(memory, finding)
   else noteCleared(memory, term)
@@ -117,8 +145,23 @@ export async function compareWith(c: Scope & Pick<Cycle, 'journal' | 'log'>, sou
   if (misleads) log.warning(`${MISLED_REWIND}: a new copy is needed`)
   if (numberUsedTwice)
     log.warning(
-      `Timeline ${local.timeline} here and timeline ${leader.timeline} of ${name} are two histories of one number: pg_rewind cannot help, a new copy is needed`,
+      `Timeline ${local.timeline} here and timeline ${local.timeline} of ${name} are two histories of one number: pg_rewind cannot help, a new copy is needed`,
     )
+}
+
+/**
+ * Compares a stopped server with the leader although no repair could follow. PostgreSQL itself refuses to stream into diverged data, except
+ * where one timeline number has two histories. Only that case becomes a finding.
+ */
+export async function lookForReuse(c: Scope, source: Upstream): Promise<void> {
+  if (source.kind !== 'member' || source.member.data.role !== 'primary') return
+  const local = await c.recovery.localPosition(c.signal)
+  const leader = local && local.timeline > 1 ? await askSource(c, source) : null
+  if (!local || leader?.kind !== 'primary') return
+  const { found, verdict } = await examineData(c, source, local, leader)
+  if (!isNumberUsedTwice(found) || verdict === 'other-system') return
+  noteReuse(c.memory, { timeline: local.timeline, isProven: true })
+  noteQuestion(c.memory)
 }
 
 /**
@@ -139,7 +182,7 @@ export async function keepVerdictCurrent(c: Scope, source: Upstream): Promise<vo
   const name = upstreamName(source)
   const local = await c.recovery.localPosition(c.signal)
   const leader = local && (await askSource(c, source))
-  if (local && leader?.kind === 'primary') await examineData(c, name, local, leader)
+  if (local && leader?.kind === 'primary') await examineData(c, source, local, leader)
   else {
     const verdict = !judged || judged.verdict === 'replaceable' ? 'unproven' : judged.verdict
     noteJudged(memory, { leader: name, verdict, at: clock.now() })

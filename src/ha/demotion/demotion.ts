@@ -10,6 +10,7 @@ import { elapsedMs } from '../../cluster/time.ts'
 import type { StopRequest } from '../../ports/postgres.ts'
 import type { ShutdownPositions } from '../../ports/postgres-data.ts'
 import { awaitsRepair } from '../data/comparison-plan.ts'
+import { watchForReuse } from '../data/reused-timeline.ts'
 import { forgetLease, isLeader } from '../lease/lease.ts'
 import { renewLock } from '../lock/lock.ts'
 import { staysDownForRepair } from '../recovery/past-fork.ts'
@@ -176,6 +177,7 @@ function startAsLongAction(
     const fresh = restart === 'without upstream' ? null : await freshCycle(c, begun)
     // The end of this action wakes the loop, whose next cycle repairs the stopped server.
     if (fresh && (await staysDownForRepair(fresh))) return true
+    if (fresh) await watchForReuse(fresh, null)
     const upstream = fresh ? chooseUpstream(fresh) : null
     const outcome = await c.lifecycle.follow({ upstream, role: 'replica', timeoutMs: null, reload: false }, begun)
     return outcome !== 'failed'

@@ -71,7 +71,7 @@ export async function proveData(
   const local = await c.recovery.localPosition(c.signal)
   const theirs = local && (await askSource(c, leader))
   if (!local || theirs?.kind !== 'primary') return 'unproven'
-  const { verdict, found } = await examineData(c, upstreamName(leader), local, theirs)
+  const { verdict, found } = await examineData(c, leader, local, theirs)
   if (mayHoldRealData(verdict)) return verdict
   const isWithin = bound.timeline <= theirs.timeline && (end ?? bound.lsn) <= theirs.lsn
   if (verdict === 'replaceable' && found.because === 'same-timeline' && isWithin) return 'replaceable'

@@ -145,7 +145,8 @@ async function actOnSearch(c: RebuildScope, wanted: WalSearchRequest): Promise<C
   const judged = memory.divergence.judged?.verdict
   // If this standby has more WAL than the leader, or does not receive WAL that its source still has, removed WAL is not why it is stuck. That is
   // remembered, because a leader that has lost WAL writes other records at the same positions, and soon seems to have all of this member's WAL.
-  if (judged === 'more-wal' || found?.wal.kind === 'offered') change(memory, { otherCauseAt: wanted.end })
+  if (judged === 'more-wal' || judged === 'other-wal' || found?.wal.kind === 'offered')
+    change(memory, { otherCauseAt: wanted.end })
   if (!found) {
     change(memory, { problem: earlyCause(logged) })
     return null

@@ -10,6 +10,7 @@ import { longAction } from '../../cluster/reports/long-action.ts'
 import { timeline } from '../../cluster/wal/timeline.ts'
 import type { Upstream } from '../../ports/upstream.ts'
 import { endClearance, noteRestartFor } from '../data/divergence.ts'
+import { type OwnTimeline, watchForReuse } from '../data/reused-timeline.ts'
 import { livingPrimary } from '../leadership/facts/free-lock.ts'
 import { isSyncActive } from '../leadership/facts/sync-mode.ts'
 import { observation, streamedTimeline } from '../local-server.ts'
@@ -43,6 +44,18 @@ export function followLeader(c: Follower, { lock, isPaused, isStandbyCluster }: 
  * @param isBehindRemote whether the remote primary of a standby cluster is on a later timeline
  */
 export async function follow(c: Follower, following: CycleResult, isBehindRemote = false): Promise<CycleResult> {
+  await watchForReuse(c, await runningTimeline(c))
+  return (await reconcile(c, following, isBehindRemote)) ?? (await reconcile(c, following, isBehindRemote)) ?? following
+}
+
+async function runningTimeline(c: Follower): Promise<OwnTimeline | null> {
+  const seen = isStarting(c.postgres.state) ? null : await observation(c)
+  const { timeline } = c.memory.position
+  return seen && timeline ? { timeline, isStreaming: streamedTimeline(seen) !== null } : null
+}
+
+/** @returns `null`: the comparison with the leader has withheld or released the upstream, which has to be chosen again */
+async function reconcile(c: Follower, following: CycleResult, isBehindRemote: boolean): Promise<CycleResult | null> {
   const upstream = chooseUpstream(c)
   const kept = whyKeepConnection({
     upstream,
@@ -55,6 +68,7 @@ export async function follow(c: Follower, following: CycleResult, isBehindRemote
   const history = await historyFacts(c, isBehindRemote)
   const repair = await repairDivergence(c, signsOfDivergence({ ...history, isTurning: change !== 'none' }))
   if (repair) return repair
+  if ((chooseUpstream(c) === null) !== (upstream === null)) return null
   const role = upstream?.kind === 'remote' && holdsLock(c) ? 'standby_leader' : 'replica'
   const isStuck = change === 'none' && upstream?.kind === 'member' && (await isStuckAtFork(c))
   if (isStuck) {

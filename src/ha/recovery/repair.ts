@@ -7,6 +7,7 @@ import { longAction } from '../../cluster/reports/long-action.ts'
 import { type Upstream, upstreamName } from '../../ports/upstream.ts'
 import { awaitsRepair, type Seen } from '../data/comparison-plan.ts'
 import {
+  mayNeedRepair,
   noteDataKept,
   noteFailedRepair,
   noteNewData,
@@ -14,7 +15,7 @@ import {
   repairAwaitsResume,
   review,
 } from '../data/divergence.ts'
-import { compareWith, keepVerdictCurrent } from '../data/examine.ts'
+import { compareWith, keepVerdictCurrent, lookForReuse } from '../data/examine.ts'
 import {
   type ActionStep,
   type CycleStep,
@@ -23,6 +24,7 @@ import {
   type Progress,
   removalSetting,
 } from '../data/recovery-plan.ts'
+import { watchForReuse } from '../data/reused-timeline.ts'
 import { beginOrBusy } from '../long-action.ts'
 import { type CycleResult, result } from '../messages.ts'
 import { divergenceSource, isReplaced } from '../upstream.ts'
@@ -76,7 +78,10 @@ const IN_CYCLE: Record<CycleStep, Step<[pass: Pass, because: string], CycleResul
     })
   },
   async compare(c, { source, server }) {
+    if (server === 'stopped') await watchForReuse(c, null)
     await review(c, source, server, removalSetting(c.recovery) !== null)
+    const isWaived = server === 'stopped' && c.memory.divergence.lastRepair === null && !mayNeedRepair(c.memory)
+    if (source && isWaived) await lookForReuse(c, source)
     if (source) await keepVerdictCurrent(c, source)
     if (source && c.memory.divergence.isUnanswered) await compareWith(c, source)
   },

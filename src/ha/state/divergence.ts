@@ -21,11 +21,20 @@ export interface Finding extends Term {
   readonly loss: Loss | null
 }
 
+/** A sign that the number of the local timeline is used for another history too (data/reused-timeline.ts). */
+export interface Reuse {
+  readonly timeline: Timeline
+  /** A comparison with a leader has confirmed the sign. */
+  readonly isProven: boolean
+}
+
 /** What this member knows about how its history compares with its leader's. Written only by data/divergence.ts. */
 export interface Divergence {
   /** The leader for which no repair is due, because the data match its history or no setting would allow a repair. */
   readonly clearedFor: Term | null
   readonly finding: Finding | null
+  /** This lasts until a comparison shows that the leader has the local WAL, or the data are replaced. */
+  readonly reuse: Reuse | null
   /** A comparison was due, and the leader has not answered yet. */
   readonly isUnanswered: boolean
   /** `rewound` lasts until the server has started, and `failed` until the next comparison. */

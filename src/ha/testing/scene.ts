@@ -618,6 +618,7 @@ export class Scene {
         lastChange: async () => null,
         saveDivergedWal: async () => null,
         rewindSource: async () => server.rewindSource,
+        compareWal: async () => 'same',
         historyOf: async () => 'no answer',
         roleOf: async () => server.remoteRole,
         roleAfterPause: async () => server.remoteRole,

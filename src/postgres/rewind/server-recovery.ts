@@ -13,6 +13,8 @@ import type {
   MeasuredWal,
   Recovery,
   RewindOutcome,
+  WalMatch,
+  WalQuestion,
 } from '../../ports/postgres-recovery.ts'
 import type { Upstream } from '../../ports/upstream.ts'
 import type { ConfigurationFiles } from '../configuration/configuration-files.ts'
@@ -43,6 +45,7 @@ import { measureWal } from '../wal/measure-wal.ts'
 import { startingPosition } from '../wal/starting-position.ts'
 import { archiveCommand, archiveSegment, readySegments } from './archive.ts'
 import { ARCHIVE_FILE_MS, type ArchiveBacklog } from './backlog.ts'
+import { compareWal } from './compare-wal.ts'
 import { findLastChange } from './last-change.ts'
 import { hasBegunToWrite, lastLine, runPgRewind } from './pg-rewind.ts'
 import { shutdownCheckpointEnd } from './position.ts'
@@ -159,6 +162,10 @@ export class ServerRecovery extends UpstreamQuestions implements Recovery {
   lastChange(position: LocalPosition, signal: AbortSignal): Promise<LastChange | null> {
     const { commands, dataDirectory } = this.#parts
     return findLastChange(commands, dataDirectory.path, position, signal)
+  }
+
+  compareWal(upstream: Upstream, question: WalQuestion, signal: AbortSignal): Promise<WalMatch> {
+    return compareWal(this.#parts, upstream, question, signal)
   }
 
   saveDivergedWal(request: DivergedWalRequest, signal: AbortSignal): Promise<DivergedWal | null> {

@@ -193,6 +193,7 @@ export const FAILURES: Failures<Ports> = {
     shutdownCheckpointEnd: gives(ZERO_LSN, 'signal'),
     lastChange: gives(null, 'signal'),
     rewindSource: gives({ kind: 'unreachable', reason }, OTHER_SERVER_MS),
+    compareWal: gives('no answer', OTHER_SERVER_MS),
     historyOf: gives(reason, OTHER_SERVER_MS),
     roleOf: gives('unknown', OTHER_SERVER_MS),
     roleAfterPause: gives('unknown', OTHER_SERVER_MS),

@@ -17,7 +17,7 @@ import { canReach, pgRewind, recoverAlone } from './copying.ts'
 import type { SimDataDirectory } from './data-directory.ts'
 import { rewindState, stepForDamaged } from './marked-data.ts'
 import type { PgServer } from './server.ts'
-import { historyOf } from './wal.ts'
+import { branchAt, historyOf, includes } from './wal.ts'
 
 export function simRecovery(local: Local, postgres: LocalServer, dataDirectory: SimDataDirectory): Recovery {
   const { server } = local
@@ -69,6 +69,15 @@ export function simRecovery(local: Local, postgres: LocalServer, dataDirectory: 
       const source = serverOf(local, upstream)
       await pause(local, 3, signal)
       return describeSource(local, source)
+    },
+    async compareWal(upstream, { end }, signal) {
+      const other = serverOf(local, upstream)
+      await pause(local, 3, signal)
+      const theirs = other?.passwords === server.passwords && canReach(local, other) ? other.files?.position : null
+      if (!theirs) return 'no answer'
+      const own = server.files?.damaged ? null : server.files?.position
+      if (!own || own.lsn < end || theirs.lsn < end) return 'unknown'
+      return includes(theirs, { branch: branchAt(own.branch, end), lsn: end }) ? 'same' : 'differs'
     },
     async historyOf(upstream, signal) {
       const other = serverOf(local, upstream)
