@@ -18,8 +18,8 @@ type Job = (place: Workplace, job: PlannedJob) => Promise<boolean>
 const LIMIT_MS = 420_000
 const STOP_LIMIT_MS = 60_000
 const RETRY_MS = 2000
-/** A member notices a changed parameter within `loop_wait`. */
-const NOTICE_MS = 12_000
+/** A member publishes a pending restart within `loop_wait`; the rest is for a busy machine. */
+const NOTICE_MS = 15_000
 const SCHEDULED_IN_MS = 8000
 /** PostgreSQL's default of `max_locks_per_transaction`. */
 const LOCKS = 64
@@ -47,10 +47,13 @@ async function raiseParameter(place: Workplace, { round }: PlannedJob): Promise<
   if (!(await succeeds(place, 'edit-config', '--pg', `max_locks_per_transaction=${value}`, '--force'))) return false
   const hasValue = async (member: Member): Promise<boolean> =>
     (await member.sql('SHOW max_locks_per_transaction').catch(() => []))[0]?.['max_locks_per_transaction'] === value
-  const hasNoticed = async (member: Member): Promise<boolean> =>
-    (await member.rest('GET', '/patroni'))?.text.includes('pending_restart') || hasValue(member)
+  // `restart --pending` goes by the marks in the DCS, which come later than those of `GET /patroni`.
+  const areMarked = async (): Promise<boolean> => {
+    const marked = (await place.world.cluster.rows()).filter((row) => 'pending_restart' in row).map(({ name }) => name)
+    return holdsForAll(members, async (member) => marked.includes(member.name) || hasValue(member))
+  }
   // A member under a fault may not notice the change. The DBA restarts the others all the same.
-  await until('the restart is pending', NOTICE_MS, () => holdsForAll(members, hasNoticed)).catch(() => {})
+  await until('the restart is pending', NOTICE_MS, areMarked).catch(() => {})
   const restart = (): Promise<boolean> => succeeds(place, 'restart', 'chaos', '--pending', '--force')
   return (await recorded(place, 'new-parameter', restart)) && holdsForAll(members, hasValue)
 }
@@ -65,8 +68,9 @@ async function holdsForAll(members: readonly Member[], holds: (member: Member) =
  */
 async function pauseDuringFaults(place: Workplace): Promise<boolean> {
   const end = place.nemesis.record('pause', [], place.clients.now())
+  const isPaused = await succeeds(place, 'pause')
+  let mayHavePaused = isPaused
   try {
-    const isPaused = await succeeds(place, 'pause')
     await place.faultsOver
     // A pause whose command has failed may have reached the DCS all the same.
     await until('the cluster is resumed', LIMIT_MS, async () => {
@@ -74,11 +78,14 @@ async function pauseDuringFaults(place: Workplace): Promise<boolean> {
       const running = place.world.cluster.members.filter(({ isRunning }) => isRunning)
       if (!(await holdsForAll(running, async (member) => (await member.report()) !== null))) return false
       const { code, text } = await command(place, 'resume')
-      return code === 0 || /not paused/.test(text)
+      const wasNotPaused = /not paused/.test(text)
+      mayHavePaused ||= !wasNotPaused
+      return code === 0 || wasNotPaused
     })
     return isPaused
   } finally {
-    end()
+    // A pause that never began excuses no outage.
+    if (mayHavePaused) end()
   }
 }
 
