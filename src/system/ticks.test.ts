@@ -18,14 +18,21 @@ function world(t: TestContext) {
   }
   return {
     stall,
+    /** Lets time pass while a loop works, so that no timer can fire. */
+    block: (ms: number): void => {
+      now += ms
+    },
     runUntil: async (at: number): Promise<void> => {
       for (let leftMs = at - now; leftMs > 0; leftMs -= 10) await stall(10)
     },
     /** @returns the times at which the loop has run */
-    loop: (periodMs: number, signal = end.signal): readonly number[] => {
+    loop: (periodMs: number, signal = end.signal, work = (_at: number): void => {}): readonly number[] => {
       const times: number[] = []
       void (async () => {
-        for (await ticks.next(periodMs, signal); !signal.aborted; await ticks.next(periodMs, signal)) times.push(now)
+        for (await ticks.next(periodMs, signal); !signal.aborted; await ticks.next(periodMs, signal)) {
+          times.push(now)
+          work(now)
+        }
       })()
       return times
     },
@@ -53,6 +60,16 @@ test('after a stall the ticks do not catch up, and a slower loop that is overdue
   await runUntil(2000)
   assert.deepEqual(fast, [250, 1240, 1490, 1740, 1990])
   assert.deepEqual(slow, [1240, 1740])
+})
+
+test('a stall in the work of the fastest loop does not lengthen its next wait', async (t) => {
+  const { loop, runUntil, block } = world(t)
+  const slow = loop(1000)
+  const fast = loop(250, undefined, (at) => block(at === 750 ? 800 : 0))
+  await runUntil(750)
+  await runUntil(2310)
+  assert.deepEqual(fast, [250, 500, 750, 1560, 1810, 2060, 2310])
+  assert.deepEqual(slow, [1560])
 })
 
 test('an abort ends only the waits of its signal, which has one listener however many ticks pass', async (t) => {

@@ -38,8 +38,8 @@ export class Ticks {
       signal.addEventListener('abort', () => this.#cancel(signal), { once: true })
     }
     const now = this.#now()
-    // While the timer is late, the grid's time stays just before its tick.
-    const time = Math.min(this.#timeAt(now), (this.#timer?.tick ?? Number.POSITIVE_INFINITY) - 1)
+    // While a tick is overdue, the grid's time stays just before it. The timer may not be set yet, if the stall was in the work of a loop.
+    const time = Math.min(this.#timeAt(now), this.#earliestTick() - 1)
     const tick = (Math.floor(time / periodMs) + 1) * periodMs
     return new Promise((resolve) => {
       this.#waiters.push({ tick, latestAt: now + periodMs, signal, resolve })
@@ -51,9 +51,14 @@ export class Ticks {
     return this.#last.tick + now - this.#last.at
   }
 
-  #arm(now: number): void {
+  #earliestTick(): number {
     let tick = Number.POSITIVE_INFINITY
     for (const waiter of this.#waiters) tick = Math.min(tick, waiter.tick)
+    return tick
+  }
+
+  #arm(now: number): void {
+    const tick = this.#earliestTick()
     if (tick === this.#timer?.tick) return
     clearTimeout(this.#timer?.handle)
     const leftMs = Math.max(1, Math.ceil(tick - this.#timeAt(now)))
