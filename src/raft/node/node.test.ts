@@ -413,6 +413,8 @@ test('a member that returns waits for no pause between connections, no heartbeat
   const timers = { areStopped: false, running: 0 }
   group.clock = {
     ...systemClock,
+    // The periodic loops have to stop with the other timers.
+    tick: (periodMs, signal) => group.clock.sleep(periodMs, signal),
     async sleep(ms, signal) {
       if (ms < 200) return systemClock.sleep(ms, signal)
       if (timers.areStopped) return systemClock.sleep(3_600_000, signal)
