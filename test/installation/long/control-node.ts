@@ -1,6 +1,6 @@
 // Ansible's control node: a working directory on this machine, and the network of one host.
 import { execFileSync } from 'node:child_process'
-import { cpSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs'
+import { cpSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { basename, join } from 'node:path'
 import type { DebianHost, Hosts, Outcome } from '../hosts.ts'
 import { signedAptRepository } from '../signed-repository.ts'
@@ -22,8 +22,9 @@ function prepareControlNode(home: string, venv: string): void {
 }
 
 /** Gives the control node what the playbook uses of a checkout in which the package has been built. */
-export function layCheckout(home: string, file = deb): void {
-  cpSync('ansible', join(home, 'ansible'), { recursive: true })
+export function layCheckout(home: string, file = deb, checkout = '.'): void {
+  rmSync(join(home, 'ansible'), { recursive: true, force: true })
+  cpSync(join(checkout, 'ansible'), join(home, 'ansible'), { recursive: true })
   cpSync(file, join(home, 'dist/packages', basename(file)))
 }
 

@@ -30,13 +30,13 @@ export class PlaybookLab {
   #hosts: Hosts | string = './check --only installation makes the packages'
   #hasFailed = false
 
-  /** The checkout has a package with an older version, so that this build is an update. */
-  constructor(ansible: string) {
+  /** @param lay fills the control node's checkout. By default its package has an older version, so that this build is an update. */
+  constructor(ansible: string, lay = (home: string): Promise<void> | void => layCheckout(home, olderDeb)) {
     before(async () => {
       if (archive === '') return
       this.#hosts = await Hosts.boot(debian(archive), ADDRESSES)
       if (typeof this.#hosts === 'string') return
-      layCheckout(this.home, olderDeb)
+      await lay(this.home)
       await prepareAnsible(this.home, this.#hosts, ansible)
       await this.host('db1').do('mkdir /srv/backups')
     })
