@@ -161,3 +161,17 @@ test('router check names a line that hides a role, and a lookup that fails, whic
   assert.equal((await routerLogin()).code, 0)
   assert.equal((await check()).code, 0)
 })
+
+test('once lookup is removed, as before a rollback, only the roles in auth_file log in', async () => {
+  await sql(`CREATE ROLE listed LOGIN PASSWORD 'one'; CREATE ROLE unlisted LOGIN PASSWORD 'other'`)
+  appendFileSync(join(pooler.folder, 'users.txt'), '"listed" "one"\n')
+  pooler.configure({ databases: { shop: null } })
+  await pooler.restartRouter()
+  await until('the lookup has ended', LIMIT_MS, () =>
+    logIn('unlisted', 'other').then(
+      () => false,
+      () => true,
+    ),
+  )
+  assert.deepEqual(await logIn('listed', 'one'), [{ name: 'listed' }])
+})
