@@ -1,7 +1,14 @@
 import assert from 'node:assert/strict'
 import { join } from 'node:path'
 import { test } from 'node:test'
-import { buildRelease, lacksCommit, RELEASE_5_2, RELEASE_5_3, RELEASE_5_4 } from '../harness/checkouts.ts'
+import {
+  buildRelease,
+  lacksCommit,
+  PREVIOUS_RELEASE,
+  RELEASE_5_2,
+  RELEASE_5_3,
+  RELEASE_5_4,
+} from '../harness/checkouts.ts'
 import { Cluster } from '../harness/cluster.ts'
 import { run } from '../harness/ctl.ts'
 import type { Member } from '../harness/member.ts'
@@ -146,7 +153,7 @@ async function upgradeMemberByMember(cluster: Cluster, commit: string, rollsBack
 }
 
 export function testRollingUpgrade(commit: string): void {
-  const rollsBack = [RELEASE_5_2, RELEASE_5_3, RELEASE_5_4].includes(commit)
+  const rollsBack = [RELEASE_5_2, RELEASE_5_3, RELEASE_5_4, PREVIOUS_RELEASE].includes(commit)
   const what = rollsBack ? 'upgraded and rolled back' : 'upgraded'
   test(`a Raft cluster of release ${commit} is ${what} under writes, and keeps its data and its interface`, {
     skip: lacksCommit(commit),
