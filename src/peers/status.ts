@@ -1,3 +1,8 @@
+/*
+ * Turns another member's answer to `GET /patroni` into the facts that an election needs: whether it is a primary, where its WAL ends, and whether it
+ * is stopped or about to start. A Matriarch standby adds the section `vote`, with the proven end of its WAL. Patroni and older releases report only
+ * the received and the replayed LSN.
+ */
 import { parseRole } from '../cluster/instance.ts'
 import { isNofailover } from '../cluster/keys/tags.ts'
 import { wrongAnswerer } from '../cluster/reports/answerer.ts'
@@ -41,9 +46,10 @@ function statusIn(name: string, document: Json | undefined): PeerStatus {
   const wal = document['wal'] ?? document['xlog']
   const failsafeActive = isTruthy(document['failsafe_mode_is_active'])
   if (!isObject(wal)) {
-    const start = startOf(document)
-    const isSure = isStopped(document) && !failsafeActive && start.startsFrom !== null
-    return { ...unreachable, ...(isSure ? { stopped: true } : {}), ...start }
+    const start = walBeforeStart(document)
+    // `startsFrom` is `null` if the member is about to start its server, and does not know yet where its WAL ends.
+    const isSurelyStopped = isStopped(document) && !failsafeActive && start.startsFrom !== null
+    return { ...unreachable, ...(isSurelyStopped ? { stopped: true } : {}), ...start }
   }
   const role = parseRole(document['role'])
   const inRecovery = !(isTruthy(wal['location']) || role === 'primary')
@@ -51,7 +57,7 @@ function statusIn(name: string, document: Json | undefined): PeerStatus {
   const vote = inRecovery ? parseVote(document['vote']) : null
   if (vote?.walEnd === null) {
     // This standby cannot tell for certain where its WAL ends. So it counts as possibly ahead of the others, like a server that is about to start.
-    const start = vote.isIncomplete ? {} : startOf({ ...document, wal_on_disk: null })
+    const start = vote.isIncomplete ? {} : walBeforeStart({ ...document, wal_on_disk: null })
     return { ...unreachable, unproven: true, ...(failsafeActive ? {} : { stopped: true }), ...start }
   }
   return {
@@ -77,7 +83,7 @@ function statusIn(name: string, document: Json | undefined): PeerStatus {
  * Reads where the WAL on disk ends for a member whose server is about to start. A member that is not allowed to take over gets no position, so that
  * no candidate waits for it.
  */
-function startOf(
+function walBeforeStart(
   document: JsonObject,
 ): Pick<Extract<PeerStatus, { kind: 'unreachable' }>, 'startsFrom' | 'isMeasuring'> {
   const { wal_on_disk: onDisk, tags, watchdog_failed: watchdogFailed } = document

@@ -10,7 +10,10 @@ import type { Budget } from './clock.ts'
 
 /** What another member says about itself over REST. */
 export type PeerStatus = ServerStatus & {
-  /** The member was the primary when it lost the DCS, and had seen this of the partner site. Patroni and older releases leave it out. */
+  /**
+   * What the member knew of the partner site (the other cluster of a pair) when it lost the DCS as the primary. Patroni and older releases leave it
+   * out.
+   */
   readonly partnerRecord?: PartnerRecord | 'damaged'
   /** A timeline that the member knows to exist and the DCS lacks, as after a restore of the DCS. Before 5.6 only a running standby reports it. */
   readonly heardTimeline?: Timeline
@@ -39,14 +42,14 @@ type ServerStatus =
       readonly inRecovery: boolean
       /** Where the standby's WAL ends. It is 0 for a primary. */
       readonly lsn: WalEnd
-      /**
-       * The leader that this standby follows, as in `Vote`. Patroni and older releases leave this out, and their `lsn` may be that of an
-       * unfinished replay.
-       */
+      /** The leader that this standby follows. Patroni and older releases leave this out, and their `lsn` may be that of an unfinished replay. */
       readonly follows?: string | null
       readonly replayed?: ReplayPoint
+      /** Its replay is delayed or paused, and until that ends it connects to no new leader. */
       readonly replayWaits?: true
+      /** The standby has given up the lock because it could not be promoted, and has seen no primary since. */
       readonly promotionFailed?: true
+      /** A server that has shown this standby, less than `ttl` ago, that it is still a primary without the lock. */
       readonly seesPrimary?: string
       readonly role: Role | null
       readonly timeline: Timeline | null
@@ -106,7 +109,7 @@ export interface FailsafeBody {
   readonly slots?: Readonly<Record<string, Lsn>>
 }
 
-/** The primary `name` has shut down, and will never again lead by the consent that it got in this DCS outage. */
+/** The body of DELETE /failsafe: the primary `name` has shut down, and will never again lead by the consent that it got in this DCS outage. */
 export interface Farewell {
   readonly name: string
   readonly outage: number

@@ -12,7 +12,7 @@ import type { Divergence, Term } from '../state/divergence.ts'
 export type Seen = RunningStandby | 'stopped'
 
 export interface RunningStandby {
-  /** The standby gets another upstream in this cycle. */
+  /** This cycle points the standby at another upstream. */
   readonly isTurning: boolean
   /** The standby's timeline suggests that it cannot follow the leader. */
   readonly isAstray: boolean
@@ -22,7 +22,7 @@ export interface RunningStandby {
 
 interface ComparisonFacts {
   readonly server: Seen
-  /** The leader and its published timeline. It is `null` without a leader, and in a standby cluster, whose primary publishes nothing. */
+  /** The leader's name and its published timeline. It is `null` without a leader, and in a standby cluster, whose primary publishes nothing. */
   readonly leader: Term | null
   readonly isPaused: boolean
   readonly now: Instant
@@ -38,10 +38,12 @@ export function awaitsRepair({ finding, lastRepair }: Divergence): boolean {
   return finding !== null && lastRepair !== 'failed'
 }
 
+/** Whether a divergence was found or its repair has failed. */
 export function isUnrepaired({ finding, lastRepair }: Divergence): boolean {
   return finding !== null || lastRepair === 'failed'
 }
 
+/** In `known`, `clearedFor` is the leader for which no repair is due. `awaitsRemoval`: a rewind has failed, and no setting allowed a new copy. */
 export function isComparisonDue(known: Divergence, { server, leader, isPaused, now }: ComparisonFacts): boolean {
   const { clearedFor, lastRepair } = known
   if (lastRepair === 'failed' && known.awaitsRemoval && !isPaused && now >= known.retryAt) return true

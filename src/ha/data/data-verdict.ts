@@ -1,3 +1,7 @@
+/*
+ * A standby that cannot follow the leader is normally rewound or copied anew. But it may be the leader that has the wrong data, as after a start from
+ * an old disk. These pure rules say whether the local data may be given up.
+ */
 import type { LocalPosition } from '../../ports/postgres-recovery.ts'
 import type { HistoryComparison, LeaderHistory } from './compare-histories.ts'
 
@@ -27,6 +31,7 @@ export function judgeData({ local, leader, found, isOtherSystem, isWalReadable, 
   if (local.timeline > leader.timeline || (local.timeline === leader.timeline && local.lsn > leader.lsn))
     return 'more-wal'
   if (found.because === 'other-wal') return 'other-wal'
+  // The local WAL has diverged at the switchpoint where the leader left this timeline, so the fork point is known.
   if (found.because === 'past-switch' || found.because === 'shutdown-checkpoint-lost') return 'replaceable'
   // Even a member whose WAL ends before the switchpoint may have commits that the leader lacks, if the leader went on from an older disk and
   // wrote other WAL at the same positions.
@@ -46,7 +51,7 @@ export function staysOut(verdict: DataVerdict | undefined): boolean {
   return verdict === 'other-system' || verdict === 'unreadable-wal'
 }
 
-const DOUBTS: Readonly<Record<Exclude<DataVerdict, 'replaceable'>, string>> = {
+const RISK_TEXTS: Readonly<Record<Exclude<DataVerdict, 'replaceable'>, string>> = {
   'other-system': "the leader's system identifier differs",
   'unreadable-wal': 'its WAL is unreadable',
   'more-wal': 'it has more WAL than the leader',
@@ -60,5 +65,5 @@ const DOUBTS: Readonly<Record<Exclude<DataVerdict, 'replaceable'>, string>> = {
  */
 export function adviceOn(verdict: DataVerdict | undefined, advice: string): string {
   if (verdict === 'replaceable') return advice
-  return `It may hold the real data: ${DOUBTS[verdict ?? 'unproven']}. Copy its data directory, then see docs/data-safety.md`
+  return `It may hold the real data: ${RISK_TEXTS[verdict ?? 'unproven']}. Copy its data directory, then see docs/data-safety.md`
 }

@@ -1,7 +1,7 @@
 /**
  * The DCS can say that this member has the lock although this agent did not win it: the agent was restarted, or the DCS was restored from an old
  * copy. No election has then shown that there is no other primary, so the agent checks that before it promotes its server, or starts a crashed
- * primary in place.
+ * primary in place. If a rule objects (`standBack`), the member gives the lock up.
  */
 import type { Timeline } from '../../cluster/wal/timeline.ts'
 import { noteTimelines } from '../view-loading.ts'
@@ -21,7 +21,7 @@ interface InheritedLockFacts extends AgeFacts {
 }
 
 /** Signs that another member has been the leader since the DCS recorded this member's lock. */
-const SUCCESSOR_RULES: readonly Rule<InheritedLockFacts>[] = [
+const LATER_LEADER_RULES: readonly Rule<InheritedLockFacts>[] = [
   {
     name: 'an inherited lock is given back where another member is a primary',
     prevents: 'An old copy of the DCS makes a second primary.',
@@ -54,7 +54,7 @@ const SUCCESSOR_RULES: readonly Rule<InheritedLockFacts>[] = [
 
 const INHERITED_LOCK_RULES: readonly Rule<InheritedLockFacts>[] = [
   synchronousStandby,
-  ...SUCCESSOR_RULES,
+  ...LATER_LEADER_RULES,
   {
     name: 'an inherited lock is given back where the end of the own WAL is not proven',
     prevents: 'A member is promoted although it cannot be compared with the others.',
@@ -73,14 +73,14 @@ const INHERITED_LOCK_RULES: readonly Rule<InheritedLockFacts>[] = [
 
 /**
  * Asks the other members whether one of them has led since, or has more WAL.
- * @returns `null`: nothing speaks against it
+ * @returns why this member must not be promoted, or `null` if it may
  */
 export async function whyNotPromoteOnInheritedLock(
   c: SuccessorSearch & PositionSources & Pick<Cycle, 'identity'>,
 ): Promise<string | null> {
   const position = await ownPosition(c)
   const timeline = c.settings.standbyCluster ? null : await c.sql.identifyTimeline(c.signal)
-  return objectionOf(c, INHERITED_LOCK_RULES, { position, timeline })
+  return askAndJudge(c, INHERITED_LOCK_RULES, { position, timeline })
 }
 
 /**
@@ -92,10 +92,10 @@ export function whyNotStartOnInheritedLock(
   c: SuccessorSearch & Pick<Cycle, 'memory' | 'identity'>,
   timeline: Timeline | null,
 ): Promise<string | null> {
-  return objectionOf(c, SUCCESSOR_RULES, { position: null, timeline })
+  return askAndJudge(c, LATER_LEADER_RULES, { position: null, timeline })
 }
 
-async function objectionOf(
+async function askAndJudge(
   c: SuccessorSearch & Pick<Cycle, 'memory' | 'identity'>,
   rules: readonly Rule<InheritedLockFacts>[],
   own: Pick<InheritedLockFacts, 'position' | 'timeline'>,

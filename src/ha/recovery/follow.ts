@@ -29,6 +29,7 @@ export type Follower = RepairScope & Pick<Cycle, 'sql' | 'configuration'>
 export function followLeader(c: Follower, { lock, isPaused, isStandbyCluster }: Facts): Promise<CycleResult> {
   // The DBA may have turned a primary into a standby during the pause.
   if (isPaused && c.postgres.role !== 'standby_leader') c.postgres.becomes('replica')
+  // These cases differ only in the message. `beaten`: this member ran for the lock and lost. `stood back`: the rules kept it from running.
   if (lock === 'beaten') return follow(c, result('follow-race-lost'))
   if (lock === 'stood back')
     return follow(c, result(isNofailover(c.identity().tags) ? 'follow-not-allowed' : 'follow-not-healthiest'))
@@ -40,7 +41,7 @@ export function followLeader(c: Follower, { lock, isPaused, isStandbyCluster }: 
 
 /**
  * Makes a running standby follow the right upstream. A diverged standby is repaired first, and that repair ends with a start on that upstream.
- * @param following the result if the history needs no repair
+ * @param following the cycle's result if the standby has not diverged
  * @param isBehindRemote whether the remote primary of a standby cluster is on a later timeline
  */
 export async function follow(c: Follower, following: CycleResult, isBehindRemote = false): Promise<CycleResult> {
@@ -57,15 +58,17 @@ async function runningTimeline(c: Follower): Promise<OwnTimeline | null> {
 /** @returns `null`: the comparison with the leader has withheld or released the upstream, which has to be chosen again */
 async function reconcile(c: Follower, following: CycleResult, isBehindRemote: boolean): Promise<CycleResult | null> {
   const upstream = chooseUpstream(c)
-  const kept = whyKeepConnection({
+  const keepReason = whyKeepConnection({
     upstream,
     isPaused: c.settings.paused,
     isStandbyCluster: c.settings.standbyCluster !== null,
+    // No member leads, but the remote primary of this standby cluster still sends WAL.
     isFedByStranger: !isLocked(c.view) && livingPrimary(c)?.server.kind === 'remote',
   })
-  if (kept === 'chosen by the DBA') return result('no-action', c.name)
-  const change = kept ? 'none' : await c.configuration.recoveryDifference(upstream, c.signal)
+  if (keepReason === 'chosen by the DBA') return result('no-action', c.name)
+  const change = keepReason ? 'none' : await c.configuration.recoveryDifference(upstream, c.signal)
   const history = await historyFacts(c, isBehindRemote)
+  // `isTurning`: the standby's recovery settings are about to change, as for a new upstream.
   const repair = await repairDivergence(c, signsOfDivergence({ ...history, isTurning: change !== 'none' }))
   if (repair) return repair
   if ((chooseUpstream(c) === null) !== (upstream === null)) return null
@@ -78,19 +81,19 @@ async function reconcile(c: Follower, following: CycleResult, isBehindRemote: bo
   const mustRestart = change === 'restart' || isStuck
   const connect = async (signal: AbortSignal): Promise<boolean> =>
     (await c.lifecycle.follow({ upstream, role, timeoutMs: null, reload: !mustRestart }, signal)) !== 'failed'
-  const mustWake = isAsleep(c, upstream, history.isStreaming)
+  const mustWake = needsWakeUp(c, upstream, history.isStreaming)
   if (!mustRestart && (change === 'reload' || mustWake)) await connect(c.signal)
   // The upstream changes, and may send other WAL, so the timeline histories have to be compared again.
   if (change !== 'none') await endClearance(c, divergenceSource(c))
   if (mustRestart) return beginOrBusy(c, longAction('restart-to-follow'), following, connect)
-  return kept === 'takes no commits' ? result('old-standby-leader') : following
+  return keepReason === 'takes no commits' ? result('old-standby-leader') : following
 }
 
 /**
  * Whether the standby has to be woken by a reload. A standby that could not reach its upstream sleeps for `wal_retrieve_retry_interval` (5 s), and
  * synchronous commits on a restarted primary would wait as long. This returns true only once for each restart of the upstream.
  */
-function isAsleep(
+function needsWakeUp(
   c: Pick<Cycle, 'memory' | 'view' | 'settings' | 'postgres'>,
   upstream: Upstream | null,
   isStreaming: boolean,

@@ -2,7 +2,7 @@
  * Decides how a deposed primary that was stopped without a shutdown checkpoint goes on. Its history can be compared with the leader's only after a
  * crash recovery or a start as a standby. A crash recovery writes WAL, so that even a server which had not diverged would then need a rewind. A start
  * as a standby writes no WAL, but if the server has diverged, it fails or shows rows that the cluster has lost. So the server gets a crash recovery
- * only if its WAL goes on past the fork that the `history` key records.
+ * only if its WAL goes on past the fork, the position at which the leader left its timeline according to the DCS key `history`.
  *
  * Invariant: this choice discards nothing. A rewind still needs the comparison with the leader's server (examine.ts).
  */

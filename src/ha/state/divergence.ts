@@ -1,10 +1,14 @@
+/*
+ * After a failover, a member may have WAL that the new leader lacks. It has then diverged, and needs a repair: `pg_rewind` or a new copy. These types
+ * hold what the agent remembers between cycles about its comparison with the leader's timeline history, and about such repairs.
+ */
 import type { Instant } from '../../cluster/time.ts'
 import type { Lsn } from '../../cluster/wal/lsn.ts'
 import type { Timeline } from '../../cluster/wal/timeline.ts'
 import type { Loss } from '../data/compare-histories.ts'
 import type { DataVerdict } from '../data/data-verdict.ts'
 
-/** A leader on one timeline. */
+/** A leader and its timeline. The result of a comparison is valid only for this pair. */
 export interface Term {
   readonly name: string
   readonly timeline: Timeline
@@ -18,6 +22,7 @@ export interface Finding extends Term {
   readonly numberUsedTwice: boolean
   /** pg_rewind would leave changes behind, so only a new copy repairs the data. */
   readonly misleadsRewind?: boolean
+  /** The local WAL that a repair would discard, if that is known. */
   readonly loss: Loss | null
 }
 

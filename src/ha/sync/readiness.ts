@@ -1,3 +1,7 @@
+/*
+ * The only writer of `memory.sync`, which is what the agent remembers of synchronous replication between cycles. ../state/sync-readiness.ts explains
+ * each field.
+ */
 import type { Instant } from '../../cluster/time.ts'
 import type { Memory } from '../memory.ts'
 import type { CatchUp, SyncReadiness } from '../state/sync-readiness.ts'
@@ -21,34 +25,36 @@ export const NO_READINESS: SyncReadiness = {
   otherStandbys: null,
 }
 
-type Known = Pick<Memory, 'sync'>
+type SyncMemory = Pick<Memory, 'sync'>
 
 /**
  * Changes the remembered state of synchronous replication. Only the files of this folder may call it. Other parts of the cycle use the named
  * functions below.
  */
-export function noteSync(memory: Known, changes: Partial<SyncReadiness>): void {
+export function noteSync(memory: SyncMemory, changes: Partial<SyncReadiness>): void {
   memory.sync = { ...memory.sync, ...changes }
 }
 
 /** The agent is shutting down and will stop this standby, which should therefore not be synchronous any more. */
-export function noteFinalStop(memory: Known): void {
+export function noteFinalStop(memory: SyncMemory): void {
   noteSync(memory, { isFinalStop: true })
 }
 
-export function notePromoting(memory: Known, promotingAt: Instant): void {
+export function notePromoting(memory: SyncMemory, promotingAt: Instant): void {
   noteSync(memory, { promotingAt })
 }
 
-export function noteCatchUp(memory: Known, catchUp: CatchUp | null): void {
+/** Begins, updates or ends the wait of a leader, before its promotion, for its standbys to receive its WAL. */
+export function noteCatchUp(memory: SyncMemory, catchUp: CatchUp | null): void {
   noteSync(memory, { catchUp })
 }
 
 /** Begins or ends the time in which a new or restarted primary makes commits wait for standbys that have not connected yet. */
-export function noteAwaited(memory: Known, awaitedSince: Instant | null): void {
+export function noteAwaited(memory: SyncMemory, awaitedSince: Instant | null): void {
   noteSync(memory, awaitedSince === null ? { awaitedSince, crashedLeader: null } : { awaitedSince })
 }
 
-export function noteCrashedLeader(memory: Known, crashedLeader: string | null): void {
+/** Records the primary that this member replaces, if that one did not shut down cleanly. */
+export function noteCrashedLeader(memory: SyncMemory, crashedLeader: string | null): void {
   noteSync(memory, { crashedLeader })
 }

@@ -190,8 +190,9 @@ export class ServerRecovery extends UpstreamQuestions implements Recovery {
     const answer = await this.rewindSource(upstream, signal)
     const found = judgeSource(answer, await this.#parts.dataDirectory.systemIdentifier(signal))
     if (found.kind === 'postponed') return found
-    const unready = upstream.kind === 'remote' ? await this.checkpointOn(upstream, found.timeline, signal) : null
-    if (unready) return { kind: 'postponed', reason: unready }
+    const checkpointFailure =
+      upstream.kind === 'remote' ? await this.checkpointOn(upstream, found.timeline, signal) : null
+    if (checkpointFailure) return { kind: 'postponed', reason: checkpointFailure }
     // A half-rewound directory has the source's `archive_status` files.
     const unsaved = (await this.#parts.note().read()) ? null : await this.#parts.backlog.beforeRewind(signal)
     if (unsaved !== null) return { kind: 'postponed', reason: unsaved }
@@ -250,7 +251,7 @@ export class ServerRecovery extends UpstreamQuestions implements Recovery {
     if (earlier?.kind === 'rewind') {
       const isLost = (await rewindState(dataDirectory.path, earlier)) === 'lost'
       const verdict = judgeResumption({ timeline: earlier.timeline, isLost }, timeline, this)
-      if (verdict) return this.#carryOut(verdict)
+      if (verdict) return this.#applyVerdict(verdict)
     }
     const control = await dataDirectory.controlData(signal)
     const wasClean = control?.clusterState.startsWith('shut down') ?? false
@@ -262,32 +263,33 @@ export class ServerRecovery extends UpstreamQuestions implements Recovery {
     if (result.code === 0) {
       const hasBackupLabel = await dataDirectory.hasBackupLabel()
       const unfinished = judgeCompletion({ wasHalfDone: earlier !== null, hasBackupLabel }, this)
-      if (unfinished) return this.#carryOut(unfinished)
+      if (unfinished) return this.#applyVerdict(unfinished)
       // pg_rewind has deleted the marker inside the data directory. Until the sync has succeeded, the data are marked as beyond repair: a failed
       // sync is never repeated, because Linux drops the pages that it could not write. Cancelling the sync would therefore cost a new copy.
       await note.write(BEYOND_REPAIR)
       await syncData(this.#parts)
       await note.remove()
-      // This forces a WAL record on the source. An idle source could otherwise keep the rewound server from becoming consistent.
+      // Without a new WAL record, an idle source could keep the rewound server from becoming consistent.
       await this.writeOn(upstream, signal)
       return { kind: 'done' }
     }
     const how = `pg_rewind ${result.failure ?? `exited with code=${result.code}`}`
-    const said = lastLine(result)
-    const reason = said === null ? how : `${how}: ${said}`
+    const lastOutput = lastLine(result)
+    const reason = lastOutput === null ? how : `${how}: ${lastOutput}`
     const changed = (await dataFingerprint(dataDirectory.path)) !== before.fingerprint
+    // A change of the files proves a partial rewind only after a clean shutdown. Otherwise pg_rewind may merely have run the crash recovery itself.
     const isHalfDone = earlier !== null || hasBegunToWrite(result) || (changed && wasClean)
     // pg_rewind may have run the crash recovery itself, which changes files but is no damage.
     if (!isHalfDone) await note.remove()
     const { outage } = result
     const now = outage ? ({ kind: 'outage', reason: outage } as const) : await this.rewindSource(upstream, signal)
     const isRewindable = (await this.rewindObstacle(signal)) === null
-    return this.#carryOut(
+    return this.#applyVerdict(
       judgeFailure({ reason, timeline, source: now, isHalfDone, isRewindable, isCancelled: signal.aborted }, this),
     )
   }
 
-  async #carryOut({ outcome, data }: RewindVerdict): Promise<RewindOutcome> {
+  async #applyVerdict({ outcome, data }: RewindVerdict): Promise<RewindOutcome> {
     const { dataDirectory, guard, log, server } = this.#parts
     if (data !== 'keep')
       log.error(`${dataDirectory.path} is half rewound and cannot be used any more: ${outcome.reason}`)
